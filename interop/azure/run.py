@@ -268,6 +268,7 @@ def command(sluice):
             await_census(service, 'gone=3', 'deliveries=3')
     move_to_a_full_queue(sluice)
     refused_accepts(sluice)
+    move_after_a_lost_lock(sluice)
 
 
 def move_to_a_full_queue(sluice):
@@ -291,6 +292,30 @@ def move_to_a_full_queue(sluice):
             node.communicate()
     with service.changed:
         await_census(service, 'gone=3', 'deliveries=3')
+
+
+def move_after_a_lost_lock(sluice: str) -> None:
+    service = Service(grace=1e12, lock_seconds=300)
+    with service.changed:
+        obey(service, 'fill', 'q', 2)
+    start = [sluice, 'node', '--listen', '127.0.0.1:0', '--json', '--queue', 'out:length_max=1,full=withhold']
+    with subprocess.Popen(start, stdout=subprocess.PIPE) as node:
+        try:
+            target = f"127.0.0.1:{json.loads(node.stdout.readline())['port']}/out"
+            with subprocess.Popen([sluice, 'move', f'amqp://{service.endpoint}/q', target, '-c', '2'],
+                                  stderr=subprocess.PIPE) as mover:
+                try:
+                    with service.changed:
+                        await_census(service, 'gone=1', 'locked=1')
+                        obey(service, 'lose_locks', 'other')
+                    subprocess.check_output([sluice, 'recv', target, '-c', '2', '-t', '60'])
+                    errors = mover.communicate(timeout=PATIENCE)[1]
+                finally:
+                    mover.kill()
+        finally:
+            node.terminate()
+            node.communicate()
+    assert mover.returncode == 1 and b'did not confirm' in errors, errors
 
 
 def refused_accepts(sluice: str) -> None:

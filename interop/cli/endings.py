@@ -18,6 +18,10 @@ def cut(frame):
     raise CutError(frame)
 
 
+def cut_at_accept(frame):
+    return cut(b'') if frame[8:11] == DISPOSITION else frame
+
+
 ORDERLY = {
     'detach': lambda frame: frame + framed(frame, DETACH, ZERO, TRUE),
     'end': lambda frame: frame + framed(frame, END),
@@ -100,6 +104,23 @@ class Endings(WithNode):
             errors = process.communicate(timeout=120)[1]
         self.assertEqual(process.returncode, 0, errors)
         self.assertRegex(errors, '(?s)1 accepted.*warning: .*may be delivered again')
+
+    def test_receiving_warns_if_the_last_accept_is_lost_in_a_cut(self):
+        self.sluice('send', f'{self.url}/q', '-b', 'x')
+        for options in [], ['--reconnect']:
+            with self.subTest(options), relay(self.port, upstream=cut_at_accept) as url:
+                self.assertRegex(self.sluice('recv', f'{url}/q', '-c', '1', *options).stderr,
+                                 'warning: .*may be delivered again')
+
+    def test_moving_reports_possible_duplicates_if_the_last_accept_is_lost_in_a_cut(self):
+        self.sluice('send', f'{self.url}/from', '-b', 'x')
+        for options in [], ['--reconnect']:
+            with self.subTest(options), relay(self.port, upstream=cut_at_accept) as url:
+                done = subprocess.run([SLUICE, 'move', f'{url}/from', f'{self.url}/to', '-c', '1', '--json', *options],
+                                      capture_output=True, text=True, timeout=120, check=False)
+                summary = json.loads(done.stdout)['summary']
+                self.assertTrue(summary['reconnects'] > 0 or not summary['source_confirmed'], summary)
+                self.assertEqual(done.returncode == 0, summary['source_confirmed'], summary)
 
     def test_receiving_succeeds_if_the_peer_closes_after_the_last_settlement(self):
         self.sluice('send', f'{self.url}/q', '-b', 'x')

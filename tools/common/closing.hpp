@@ -3,6 +3,7 @@
 
 #include "tools/common/interrupt.hpp"
 
+#include <sluice/client/connection.hpp>
 #include <sluice/client/error.hpp>
 
 #include <boost/asio/use_future.hpp>
@@ -23,6 +24,13 @@ inline bool is_orderly_end(client::failure_ptr const& why)
            && (why->code == error::connection_closed_by_peer
                || why->code == error::session_ended_by_peer
                || why->code == error::link_detached_by_peer);
+}
+
+/// A close also succeeds if the transport ends before the answer, or has ended already.
+inline bool has_ended_in_order(client::connection const& closed)
+{
+    auto const why = closed.error();
+    return why && (why->code == error::closed_locally || is_orderly_end(why));
 }
 
 /// Closes `what`, a link or a connection, and waits for the peer's answer; from Ctrl-C on for

@@ -12,6 +12,7 @@ class outage_watch {
 public:
     struct status {
         bool is_reconnecting = false;
+        bool is_unrecovered = false;  ///< the latest loss had no reconnect, also after a close
         std::uint64_t losses = 0;
     };
 
@@ -21,6 +22,8 @@ public:
     {
         while (auto const change = changes_.try_next()) {
             status_.is_reconnecting = change->state == client::connection_state::recovering;
+            if (change->state != client::connection_state::closed)
+                status_.is_unrecovered = status_.is_reconnecting;
             status_.losses += status_.is_reconnecting ? 1u : 0u;
         }
         return status_;

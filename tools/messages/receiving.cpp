@@ -7,6 +7,7 @@
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
+#include "tools/common/outage_watch.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
@@ -82,6 +83,7 @@ public:
         peer.frame_size = s_.selection.frame_size(peer.frame_size);
         peer.await_broker(s_.timeout);
         connection_ = peer.connect(*container_);
+        outages_.emplace(connection_);
         broker_ = connection_.remote();
         renewal_ = client::detail::renewal_for(profile_of(broker_));
         address_ = s_.peer.address_on(connection_, address);
@@ -654,11 +656,9 @@ private:
         receiver_ = {};  // First, so that the others go back as at the end of a link.
         unconfirmed_ = {};
         in_hand_ = {};
-        auto const earlier_end = connection_.error();
         try {
             confirmed_ = close_within_patience(connection_, *stop_)
-                         && (!earlier_end || is_orderly_end(earlier_end))
-                         && connection_.counters().reconnects == 0;
+                         && has_ended_in_order(connection_) && outages_->poll().losses == 0;
         } catch (boost::system::system_error const& e) {
             if (problem_.empty())
                 problem_ = plain_text(e);
@@ -729,6 +729,7 @@ private:
     bool has_written_all_ = false;
     std::unique_ptr<client::container> container_;
     client::connection connection_;
+    std::optional<outage_watch> outages_;
     client::remote_open broker_;
     std::string address_;
     rabbitmq::management topology_;  // restores the temporary queue after a reconnect

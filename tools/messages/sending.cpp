@@ -115,7 +115,7 @@ public:
         began_ = advanced_ = unblocked_ = clock::now();
         send_all();
         finish();
-        if (reconnects_ != 0 && s_.settled)
+        if (s_.settled && outages_->poll().losses != 0)
             note("warning: a connection was lost, and with it any presettled messages in flight");
         summary();
         return all_succeeded() && problem_.empty() ? 0 : 1;

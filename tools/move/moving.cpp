@@ -5,6 +5,7 @@
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
+#include "tools/common/outage_watch.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
@@ -267,7 +268,9 @@ public:
         guarded([&] { finish(); });
         if (problem_.empty())
             problem_ = pipeline_->problem();
-        if (problem_.empty() && !pipeline_->unconfirmed().empty())
+        // A message whose accept the source has refused does not count as moved.
+        if ((problem_.empty() || problem_ == explain(move_verdict::too_few))
+            && !pipeline_->unconfirmed().empty())
             problem_ = "source: " + pipeline_->unconfirmed();
         if (limits_deliveries_
             && (plan().totals().expired != 0 || plan().verdict() == move_verdict::left_expired))
@@ -299,6 +302,7 @@ private:
         auto reading = s_.source;
         reading.frame_size = frame_size_;
         source_.open(reading);
+        outages_.emplace(source_.connection);
         target_.open(s_.target);
         if (target_.leads_to(source_))
             note(refuse_same_endpoint(s_, source_, target_));
@@ -502,8 +506,7 @@ private:
             close(target_.connection);
         else if (problem_.empty())
             problem_ = "stopped before the target had settled every message";
-        reconnects_ =
-            source_.connection.counters().reconnects + target_.connection.counters().reconnects;
+        reconnects_ = target_.connection.counters().reconnects;
         target_.container.reset();  // completes the remaining sends
         here_.poll();
         pipeline_->withdraw_credit();
@@ -524,7 +527,8 @@ private:
         if (plan().totals().moved == 0 && problem_.empty() && drains_prematurely(source_.broker))
             note("check the name of the source; this broker may create a missing queue");
         confirmed_ = (answers || !stop_->requested()) && !source_.connection.error()
-                     && close(source_.connection);
+                     && close(source_.connection) && !outages_->poll().is_unrecovered;
+        reconnects_ += source_.connection.counters().reconnects;
         if (!confirmed_ && problem_.empty())
             problem_ = "source: the connection did not close cleanly";
         source_.container.reset();
@@ -606,6 +610,7 @@ private:
     move_end source_;
     move_end target_;
     client::receiver receiver_;
+    std::optional<outage_watch> outages_;  // of the source
     std::optional<move_target> writer_;
     std::optional<interrupt> stop_;
     std::optional<move_pipeline> pipeline_;
