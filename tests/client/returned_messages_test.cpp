@@ -124,6 +124,29 @@ TEST(OrderOfOneWorker, HoldsUntilFiveMessagesInARowAreGivenUp)
     EXPECT_TRUE(is_passed_after(5));
 }
 
+/// How long three messages with five tries each hold up the next one.
+clock_time time_behind_bad_messages(bool follows_rejection)
+{
+    timed_policy policy{{.attempts_max = 5}};
+    if (follows_rejection) {
+        policy.on_failure(policy.arrive(first), first, custody::here, policy.now);
+        policy.on_declined(policy.next_try().value(), policy.now);
+    }
+    auto const began = policy.now;
+    for (int i = 0; i < 3; ++i) {
+        policy.on_failure(policy.arrive(first), first, custody::here, policy.now);
+        for (int tries = 1; tries < 5; ++tries)
+            policy.on_failure(policy.next_try().value(), first, custody::here, policy.now);
+    }
+    policy.arrive(second);
+    return policy.now - began;
+}
+
+TEST(OrderOfOneWorker, CostsNoMoreTimeAfterARejection)
+{
+    EXPECT_EQ(time_behind_bad_messages(true).count(), time_behind_bad_messages(false).count());
+}
+
 // ---- a message with the same content arrives before the handler has returned
 
 /// Whether the group goes on with `twin`. Otherwise it has to wait for the real redelivery.

@@ -98,10 +98,12 @@ std::optional<consumer_policy::step> consumer_policy::next_return(clock_time now
     return std::nullopt;
 }
 
-/// For a stage of failed messages.
+/// For a stage of failed messages. The first few that block the others keep their own backoff.
 clock_time consumer_policy::next_due(stage at) const
 {
     auto const due = held_.next_due(at);
+    if (at == stage::blocking && !outage_.is_giving_up())
+        return due;
     return due != clock_time::max() && is_last_try(held_[held_.first_due(at)])
                ? std::max(due, outage_.next_last_try())
                : due;
