@@ -10,7 +10,7 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'probe'))
-from probe_harness import CLOSE, DETACH, DISPOSITION, END, FLOW, SLUICE, TRUE, ZERO, WithNode, error, framed, relay
+from probe_harness import CLOSE, DETACH, DISPOSITION, END, FLOW, SLUICE, TRANSFER, TRUE, ZERO, WithNode, error, framed, relay
 from frame_relay import CutError  # probe_harness has put its folder on the path
 
 
@@ -80,6 +80,16 @@ class Endings(WithNode):
             return frame + framed(frame, CLOSE, error('amqp:internal-error', 'the disk has failed'))
         with relay(self.port, downstream=after(DISPOSITION, with_error)) as url:
             self.assertIn('the disk has failed', self.sluice('send', f'{url}/q', '-b', 'x', status=1).stderr)
+
+    def test_sending_presettled_messages_warns_if_they_are_lost_in_a_cut_at_the_end(self):
+        def lose_messages(frame):
+            return cut(b'') if frame[8:11] == DETACH else b'' if frame[8:11] == TRANSFER else frame
+        self.assertNotIn('warning', self.sluice('send', f'{self.url}/q', '-c', '5', '--settled').stderr)
+        for options in [], ['--reconnect']:
+            with self.subTest(options), relay(self.port, upstream=lose_messages) as url:
+                done = subprocess.run([SLUICE, 'send', f'{url}/q', '-c', '5', '--settled', *options],
+                                      capture_output=True, text=True, timeout=120, check=False)
+                self.assertIn('presettled messages in flight', done.stderr)
 
     def test_moving_succeeds_if_the_target_closes_after_it_has_accepted_everything(self):
         for limit in ['--count', '1'], []:

@@ -115,7 +115,8 @@ public:
         began_ = advanced_ = unblocked_ = clock::now();
         send_all();
         finish();
-        if (s_.settled && outages_->poll().losses != 0)
+        auto const was_cut_at_end = problem_.empty() && !has_ended_in_order(connection_);
+        if (s_.settled && (outages_->poll().losses != 0 || was_cut_at_end))
             note("warning: a connection was lost, and with it any presettled messages in flight");
         summary();
         return all_succeeded() && problem_.empty() ? 0 : 1;
