@@ -1054,6 +1054,24 @@ task 0: own session, from a plain subscription, without an address, reads stream
     receive, unless empty, not awaited
     (the line stalls)
 )steps", 2031280305},
+regression{"ACommitStaysBehindAnAbortOnItsOwnSession", R"steps(
+long messages, larger frames
+task 0: from a plain name with a link name, prefetch 3
+    begin
+    commit, not awaited
+    send in the transaction, streamed and aborted, 4
+task 1: own session for links, from a known queue, to its source, prefetch 0
+    open the receiver
+    add credit
+    receive
+    open the receiver, cancelled, 1
+    send, pipelined
+task 2: from a known queue, without an address, prefetch 0
+    open the receiver
+    add credit
+    receive
+    begin, cancelled, 2
+)steps", 966158740},
 };
 // clang-format on
 

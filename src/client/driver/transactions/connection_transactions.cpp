@@ -130,15 +130,14 @@ void connection_transactions::withdraw_sends(transaction_posts const& of) const
         for (auto const& session : on_.sessions().snapshot()) withdraw_sends_on(*session, of);
 }
 
-bool connection_transactions::is_aborting(session_core const& owner,
-                                          transaction_posts const& of) const
+bool connection_transactions::is_aborting(transaction_posts const& of) const
 {
     auto const aborts = [&](auto const& link) {
         return !link->is_receiver()
                && static_cast<sender_core&>(*link).transacted().is_aborting(of);
     };
     auto const has_abort = [&](auto const& session) {
-        return session.get() != &owner && std::ranges::any_of(session->links(), aborts);
+        return std::ranges::any_of(session->links(), aborts);
     };
     return of.has_partial_send() && std::ranges::any_of(on_.sessions(), has_abort);
 }

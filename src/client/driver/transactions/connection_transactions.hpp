@@ -32,9 +32,9 @@ public:
     /// Writes the outcomes that have waited for a discharge beyond its timeout.
     void on_late_answer() const;
     void withdraw_sends(transaction_posts const& of) const;
-    /// See transacted_sends::is_aborting(). The links of `owner` do not count, because a session
-    /// writes an abort before a later commit.
-    bool is_aborting(session_core const& owner, transaction_posts const& of) const;
+    /// See transacted_sends::is_aborting(). The commit's own session counts too, because its
+    /// control link may already have the earlier turn.
+    bool is_aborting(transaction_posts const& of) const;
     /// Takes back the commit of `doomed` if the engine has not written it.
     void withdraw_commit(transaction_posts const& doomed) const;
     /// A commit has begun or ceased to wait for its sends, which concerns the dropped receivers

@@ -144,8 +144,8 @@ bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
         all_.withdraw_sends(of);
         all_.before_discharge(*link_.session(), of);
     }
-    auto const awaits_abort = link_.engine() && of.state().follows_aborts(on.profile())
-                              && all_.is_aborting(*link_.session(), of);
+    auto const awaits_abort =
+        link_.engine() && of.state().follows_aborts(on.profile()) && all_.is_aborting(of);
     if (awaits_abort)
         of.on_held_for_abort();
     if (link_.engine()
