@@ -77,7 +77,10 @@ private:
             return;  // They may fill the prefetch.
         auto const is_prompt = (r_.peer.kind == sluice || r_.peer.kind == unknown)
                                && !is_lost_before(r_, &link_, c.ended);
-        t_.require(c.ended.time - since < milliseconds{is_prompt ? 400 : 1'400}, "progress", c,
+        // A stall lengthens the measured round trip, and so the wait before the question.
+        auto const has_stalled = r_.stalled_between({}, since) > milliseconds{0};
+        auto const allowed = milliseconds{(is_prompt ? 400 : 1'400) + (has_stalled ? 500 : 0)};
+        t_.require(c.ended.time - since < allowed, "progress", c,
                    "neither gets a message nor finds the source empty");
     }
 

@@ -134,8 +134,10 @@ inline void check_wait_for_credit(trial& t, call const& c, wire_delivery const* 
                   "truth", c, "waits for credit");
     if (!c.timeout || c.gives_up == giving_up::times_out)
         return;
+    // A pipeline reports a timeout only at its flush.
+    auto const earliest = c.how == form::pipelined ? c.started.time + *c.timeout : c.ended.time;
     if (c.code == error::timed_out && (!first || first->begun > c.ended))
-        t.require(link->credit_between(c.ended.time - t.r.lag(), c.ended).second > 0, "truth", c,
+        t.require(link->credit_between(earliest - t.r.lag(), c.ended).second > 0, "truth", c,
                   "times out while it waits for credit");
     if (first)
         t.require(!t.is_late(c, {0, std::max(first->begun.time, c.awaited.time) + *c.timeout}),

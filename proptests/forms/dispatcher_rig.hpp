@@ -80,15 +80,27 @@ struct any_dispatcher {
     any_dispatcher(client::session const& on, dispatch::dispatcher_options const& options)
     {
         if (options.mode == dispatch::acknowledge::transacted)
-            work.emplace(on, options);
+            work = &work_.emplace(on, options);
         else
-            plain.emplace(on, options);
+            plain = &plain_.emplace(on, options);
     }
-    dispatch::dispatcher* operator->() { return work ? &work->incoming() : &*plain; }
+    dispatch::dispatcher* operator->() { return work ? &work->incoming() : plain; }
     void roll_back() { work ? work->rollback() : plain->recover(); }
+    void destroy()
+    {
+        work_.reset();
+        plain_.reset();
+        work = nullptr;
+        plain = nullptr;
+    }
 
-    std::optional<dispatch::transacted_session> work;
-    std::optional<dispatch::dispatcher> plain;
+    // A listener can run during the destructor, when the optional is already empty.
+    dispatch::transacted_session* work = nullptr;
+    dispatch::dispatcher* plain = nullptr;
+
+private:
+    std::optional<dispatch::transacted_session> work_;
+    std::optional<dispatch::dispatcher> plain_;
 };
 
 }  // namespace sluice::prop::forms::dispatchers

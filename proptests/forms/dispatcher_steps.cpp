@@ -462,8 +462,7 @@ private:
 
     void destroy()
     {
-        dispatcher_.work.reset();
-        dispatcher_.plain.reset();
+        dispatcher_.destroy();
         book_.on_rollback();
     }
 
