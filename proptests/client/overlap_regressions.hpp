@@ -1072,6 +1072,16 @@ task 2: from a known queue, without an address, prefetch 0
     receive
     begin, cancelled, 2
 )steps", 966158740},
+regression{"ADroppedReceiverFindsNoSourceEmpty", R"steps(
+task 0: from a plain subscription, to its source, prefetch 6, adaptive
+    open the receiver
+    receive, unless empty, not awaited
+    begin, cancelled, 2
+    drop the receiver
+task 1: own session, from a durable subscription, to its source, prefetch 0
+    (another client publishes)
+    (another client publishes)
+)steps", 3965991483},
 };
 // clang-format on
 

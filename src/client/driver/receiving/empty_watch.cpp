@@ -88,9 +88,10 @@ std::uint64_t empty_watch::flows_received() const noexcept
     return session ? session->counters().flows_received : 0;
 }
 
+/// A receiver without a handle drops what arrives, so its drain proves nothing.
 void empty_watch::on_answer(bool answered, bool is_quiet)
 {
-    if (!check_ || link_.ended())
+    if (!check_ || link_.ended() || link_.abandoned())
         return;
     round_trip_ = std::min(round_trip_, std::chrono::floor<milliseconds>(now() - asked_at_));
     if (!is_quiet || link_.unsettled().has_failed())
