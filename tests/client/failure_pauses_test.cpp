@@ -64,7 +64,7 @@ TEST(FailedDelivery, IsKeptWhileNoTimeoutOfTheBrokerIsNear)
     }
 }
 
-TEST(FailedDelivery, GetsItsManualCreditBackIfItFailsDuringASecondOutage)
+TEST(FailedDelivery, NeedsNewManualCreditIfItWasAlreadyStale)
 {
     auto const forgetful = [](attach& answer) { answer.unsettled = {}; };
     scripted_broker broker{standard, quick_retries(0), recovering()};
@@ -78,6 +78,8 @@ TEST(FailedDelivery, GetsItsManualCreditBackIfItFailsDuringASecondOutage)
     fail(std::move(d));
     EXPECT_EQ(error_of(broker.from.async_receive(30ms, use_future)), error::timed_out);
     broker.come_back(forgetful);
+    EXPECT_EQ(error_of(broker.from.async_receive(300ms, use_future)), error::timed_out);
+    broker.from.add_credit(1);
     broker.await_credit();
     EXPECT_EQ(broker.credit(), 1u);
     broker.receive().accept();
