@@ -598,12 +598,12 @@ inline bool detach_crossed_commit(record const& r, suspect const& s)
 }
 
 /// An adaptive prefetch counts a message only from its last frame. The wire shows a grant a little
-/// after the client has encoded it. After a loss, the next link's first grant restores that credit.
+/// after the client has encoded it. After a loss, the next link's first grants restore that credit.
 inline bool message_still_arriving(record const& r, suspect const& s)
 {
     auto const is_first_grant = [&](wire_link const* l) {
         auto const first = std::ranges::find(l->credits, true, &wire_link::credit_change::is_grant);
-        return first != l->credits.end() && first->at == s.at;
+        return first != l->credits.end() && first->at.time == s.at.time;
     };
     auto const links = wire_links_of(r, *s.link);
     auto const is_restored = std::ranges::any_of(links, is_first_grant);
