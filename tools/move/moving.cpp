@@ -269,8 +269,9 @@ public:
         if (problem_.empty())
             problem_ = pipeline_->problem();
         // A message whose accept the source has refused does not count as moved.
-        if ((problem_.empty() || problem_ == explain(move_verdict::too_few))
-            && !pipeline_->unconfirmed().empty())
+        auto const is_only_short =
+            plan().verdict() == move_verdict::too_few && pipeline_->problem().empty();
+        if ((problem_.empty() || is_only_short) && !pipeline_->unconfirmed().empty())
             problem_ = "source: " + pipeline_->unconfirmed();
         if (limits_deliveries_
             && (plan().totals().expired != 0 || plan().verdict() == move_verdict::left_expired))
