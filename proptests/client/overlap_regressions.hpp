@@ -1082,6 +1082,20 @@ task 1: own session, from a durable subscription, to its source, prefetch 0
     (another client publishes)
     (another client publishes)
 )steps", 3965991483},
+regression{"ADrainThatAnotherLinkCrowdsOutFindsNoSourceEmpty", R"steps(
+long messages, small windows
+task 0: from a plain name, without an address, prefetch 3
+    begin
+    send in the transaction
+    send in the transaction
+    open the receiver
+    receive, unless empty
+task 1: from a known queue, to its source, prefetch 3
+    open the receiver, not awaited
+    send
+    pause, 2
+    open the receiver
+)steps", 2853412356},
 };
 // clang-format on
 

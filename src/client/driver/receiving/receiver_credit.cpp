@@ -302,8 +302,19 @@ void receiver_credit::end_drain(bool answered)
     auto const is_busy = is_held_up() && (answered || frames_received() != check->frames);
     auto const has_traffic = link_.counters().messages != check->received || check->has_discarded;
     // A drain without credit ends with the message that is arriving, whatever else the peer has.
-    auto const is_blind = answered && !check->has_credit;
+    auto const is_blind = answered && (!check->has_credit || may_be_crowded_out(*check));
     link_.emptiness().on_answer(answered, !has_traffic && !is_busy && !is_blind);
+}
+
+/// Whether other links can have used up the session window, at which this peer ends a drain. The
+/// engine repeats such a drain only if it can widen the window.
+bool receiver_credit::may_be_crowded_out(running_check const& check) const
+{
+    auto const* const session = link_.session()->engine();
+    return session && engine() && engine()->options().drain_needs_window
+           && session->options().line_window_bytes == 0
+           && frames_received() - check.frames + check.waiting
+                  >= std::max(session->options().incoming_window, 1U);
 }
 
 std::uint64_t receiver_credit::frames_received() const noexcept
@@ -361,6 +372,7 @@ void receiver_credit::begin_check()
 {
     check_ = running_check{.received = link_.counters().messages,
                            .frames = frames_received(),
+                           .waiting = link_.session()->engine()->waiting_frames(),
                            .has_credit = engine()->credit() > 0};
     if (adaptive_ && adaptive_->is_on())
         adaptive_->on_check();

@@ -119,11 +119,13 @@ private:
     struct running_check {
         std::uint64_t received = 0;  ///< the link's count of messages when it began
         std::uint64_t frames = 0;    ///< the session's count of incoming transfers then
+        std::size_t waiting = 0;     ///< the session's frames that waited for room then
         bool has_credit = false;
         bool has_discarded = false;  ///< a delivery has come that is not in that count
     };
     static constexpr milliseconds drain_silence_max{500};
 
+    bool may_be_crowded_out(running_check const& check) const;
     engine::receiver* engine() const noexcept;
     connection_core& core() const noexcept;
     void apply(std::uint64_t what) override;
