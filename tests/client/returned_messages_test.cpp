@@ -147,6 +147,31 @@ TEST(OrderOfOneWorker, CostsNoMoreTimeAfterARejection)
     EXPECT_EQ(time_behind_bad_messages(true).count(), time_behind_bad_messages(false).count());
 }
 
+// ---- messages that get no try during an outage
+
+using skip = void (consumer_policy::*)(message_slot, clock_time);
+
+/// How long it takes to give up 20 messages, if `count` others are skipped before each.
+clock_time time_to_give_up(int count, skip how)
+{
+    timed_policy policy{{.attempts_max = 1}};
+    for (int i = 0; i < 20; ++i) {
+        for (int n = 0; n < count; ++n) (policy.*how)(policy.arrive(second), policy.now);
+        policy.on_failure(policy.arrive(first), first, custody::here, policy.now);
+    }
+    return policy.now;
+}
+
+TEST(PaceOfLastTries, IsTheSameWithSkippedMessagesBetweenThem)
+{
+    auto const plain = time_to_give_up(0, nullptr);
+    EXPECT_GT(plain, 30s);
+    for (auto const how : {&consumer_policy::on_expired, &consumer_policy::on_lost}) {
+        for (auto const count : {1, 2, 40})
+            EXPECT_EQ(time_to_give_up(count, how).count(), plain.count()) << count;
+    }
+}
+
 // ---- a message with the same content arrives before the handler has returned
 
 /// Whether the group goes on with `twin`. Otherwise it has to wait for the real redelivery.

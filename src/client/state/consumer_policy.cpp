@@ -308,28 +308,37 @@ void consumer_policy::on_declined(slot message, clock_time now)
 {
     if (auto const& e = held_[message]; has_failed(message) && !others_succeeded(e))
         outage_.on_give_up(e.past.failures, now);
-    end_without_result(message, now);
+    end_without_result(message);
+    remove(message, now);
 }
 
 void consumer_policy::on_expired(slot message, clock_time now)
 {
     if (has_failed(message))  // A peer that ignores the TTL delivers it again.
         memory_.remember(held_[message].identity, history(message));
-    end_without_result(message, now);
+    skip_try(message);
+    remove(message, now);
 }
 
-void consumer_policy::end_without_result(slot message, clock_time now)
+/// It has started, but its handler is not called.
+void consumer_policy::skip_try(slot message)
+{
+    if (is_last_try(held_[message]))
+        outage_.on_last_try_skipped();
+    end_without_result(message);
+}
+
+void consumer_policy::end_without_result(slot message)
 {
     end_try(message);
     if (!has_failed(message))
         outage_.on_no_result();
-    remove(message, now);
 }
 
 void consumer_policy::on_lost(slot message, clock_time now)
 {
     if (is_running(message))
-        end_try(message);
+        skip_try(message);
     if (has_failed(message))
         memory_.remember(held_[message].identity, history(message));
     // The rest of its group is lost too, which the caller may learn a moment later.

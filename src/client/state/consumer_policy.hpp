@@ -160,7 +160,8 @@ private:
     void recognise(record& e, message_identity const& identity, clock_time now);
     step begin(slot message, clock_time now);
     void end_try(slot message) noexcept;
-    void end_without_result(slot message, clock_time now);
+    void skip_try(slot message);
+    void end_without_result(slot message);
     void count_failure(record& e, custody where, clock_time now);
     void remember_rollback(record& e, clock_time now);
     void on_rollback(slot message, clock_time now, std::size_t prefetched);

@@ -38,8 +38,15 @@ void outage_detector::on_failure(failed_try const& what, clock_time now)
 
 void outage_detector::on_last_try(clock_time now)
 {
+    run_.previous_turn = run_.next_last_try;
     if (run_.last_tries++ > 0)  // A single bad message delays nothing.
         run_.next_last_try = now + pause_.after(run_.last_tries - 1);
+}
+
+void outage_detector::on_last_try_skipped() noexcept
+{
+    run_.last_tries -= run_.last_tries > 0 ? 1 : 0;
+    run_.next_last_try = run_.previous_turn;
 }
 
 void outage_detector::on_give_up(std::uint32_t failures, clock_time now)

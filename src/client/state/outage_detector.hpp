@@ -19,8 +19,8 @@ namespace sluice::client::detail {
 ///  4. Returns on purpose delay no other message until `returns_in_a_row_max` have failed in a row.
 ///     Programs use them to skip messages.
 ///  5. A *last try* is one whose failure would give its message up. The pause between those
-///  doubles,
-///     so an outage of a minute costs about 20 messages, plus those that were running.
+///     doubles, so an outage of a minute costs about 20 messages, plus those that were running. A
+///     message that is skipped causes no pause.
 class outage_detector {
 public:
     enum class health : std::uint8_t {
@@ -56,6 +56,8 @@ public:
     void on_failure(failed_try const& what, clock_time now);
     /// A last try starts.
     void on_last_try(clock_time now);
+    /// The last try that has just started does not take place, so the next one gets its turn.
+    void on_last_try_skipped() noexcept;
     /// A try has given its message up, and nothing has succeeded since that first failed.
     /// @param failures of the message before this try
     void on_give_up(std::uint32_t failures, clock_time now);
@@ -112,6 +114,8 @@ private:
         /// How many last tries there have been, and the earliest time of the next.
         std::uint64_t last_tries = 0;
         clock_time next_last_try{};
+        /// What next_last_try was before the latest one.
+        clock_time previous_turn{};
         /// Whether a failed try was rolled back or returned.
         bool rolls_back = false;
         /// Whether a failed try has used up a delivery, or the message itself.
