@@ -22,6 +22,17 @@ def cut_at_accept(frame):
     return cut(b'') if frame[8:11] == DISPOSITION else frame
 
 
+def down_from(performative):
+    """Cuts the connection at the first such frame, and each later connection at once."""
+    is_down = threading.Event()
+
+    def edit(frame):
+        if frame[8:11] == performative:
+            is_down.set()
+        return cut(b'') if is_down.is_set() else frame
+    return edit
+
+
 ORDERLY = {
     'detach': lambda frame: frame + framed(frame, DETACH, ZERO, TRUE),
     'end': lambda frame: frame + framed(frame, END),
@@ -91,6 +102,12 @@ class Endings(WithNode):
                                       capture_output=True, text=True, timeout=120, check=False)
                 self.assertIn('presettled messages in flight', done.stderr)
 
+    def test_sending_presettled_messages_warns_if_the_peer_closes_before_it_has_read_them(self):
+        def close_instead(frame):
+            return framed(frame, CLOSE) if frame[8:11] == DETACH else frame
+        with relay(self.port, upstream=lambda f: b'' if f[8:11] == TRANSFER else f, downstream=close_instead) as url:
+            self.assertIn('presettled messages in flight', self.sluice('send', f'{url}/q', '-c', '5', '--settled').stderr)
+
     def test_moving_succeeds_if_the_target_closes_after_it_has_accepted_everything(self):
         for limit in ['--count', '1'], []:
             self.sluice('send', f'{self.url}/from', '-b', 'x')
@@ -121,6 +138,24 @@ class Endings(WithNode):
             with self.subTest(options), relay(self.port, upstream=cut_at_accept) as url:
                 self.assertRegex(self.sluice('recv', f'{url}/q', '-c', '1', *options).stderr,
                                  'warning: .*may be delivered again')
+
+    def test_receiving_says_in_its_summary_whether_the_accepts_are_confirmed(self):
+        self.sluice('send', f'{self.url}/q', '-b', 'x')
+        for edit, is_confirmed in (cut_at_accept, False), (bytes, True):
+            with self.subTest(is_confirmed), relay(self.port, upstream=edit) as url:
+                last = self.sluice('recv', f'{url}/q', '-c', '1', '--json').stdout.splitlines()[-1]
+                self.assertIs(json.loads(last)['summary']['source_confirmed'], is_confirmed)
+
+    def test_receiving_fails_if_its_timeout_ends_during_an_outage(self):
+        self.sluice('send', f'{self.url}/q', '-b', 'x')
+        for options in [], ['--drain']:
+            with self.subTest(options), relay(self.port, upstream=down_from(FLOW)) as url:
+                done = self.sluice('recv', f'{url}/q', '--reconnect', '--timeout', '3', *options, status=1)
+                self.assertIn('ended during an outage', done.stderr)
+
+    def test_draining_fails_if_the_connection_is_lost_while_it_looks_for_leftovers(self):
+        with relay(self.port, upstream=down_from(TRANSFER)) as url:  # of the management request
+            self.sluice('recv', f'{url}/q', '--drain', status=1)
 
     def test_moving_reports_possible_duplicates_if_the_last_accept_is_lost_in_a_cut(self):
         self.sluice('send', f'{self.url}/from', '-b', 'x')

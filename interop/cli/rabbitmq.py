@@ -8,6 +8,7 @@ import json
 import os
 import re
 import sys
+import threading
 import time
 import unittest
 
@@ -159,6 +160,26 @@ class RabbitMQ(Shell):
         relay.release()
         self.finish(mover)
         self.assertEqual(len(set(self.values())), 2000)
+
+    def drain_across_an_unnoticed_cut(self, options=""):
+        self.sh("sluice rabbitmq declare $Q; seq 20 | sluice send $Q -")
+        relay = self.relay("R")
+        reader = self.start(f"exec sluice recv $R --drain --reconnect {options}")
+        first = reader.stdout.read(1)  # The first message is not accepted before its line is read.
+        relay.abandon()
+        return relay, reader, first
+
+    def test_draining_waits_for_messages_that_a_dead_connection_holds(self):
+        relay, reader, first = self.drain_across_an_unnoticed_cut()
+        release = threading.Timer(8, relay.release)
+        release.start()
+        self.addCleanup(release.cancel)
+        self.assertEqual(sorted(map(int, (first + self.finish(reader)).split())), [1, *range(1, 21)])
+        self.assertEqual(self.values(), [])
+
+    def test_draining_fails_at_its_timeout_if_a_dead_connection_holds_messages(self):
+        _, reader, _ = self.drain_across_an_unnoticed_cut("--timeout 5")
+        self.finish(reader, 1, "may still hold messages")
 
     def test_move_fails_if_another_consumer_is_the_only_active_one(self):
         self.sh("sluice rabbitmq declare $Q --argument x-single-active-consumer=true; sluice send $Q -s 1M -c 5")

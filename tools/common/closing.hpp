@@ -26,11 +26,20 @@ inline bool is_orderly_end(client::failure_ptr const& why)
                || why->code == error::link_detached_by_peer);
 }
 
-/// A close also succeeds if the transport ends before the answer, or has ended already.
+/// Whether the peer has answered our close. A close also succeeds if the transport ends before the
+/// answer, or if the connection has ended already.
 inline bool has_ended_in_order(client::connection const& closed)
 {
     auto const why = closed.error();
-    return why && (why->code == error::closed_locally || is_orderly_end(why));
+    return why && why->code == error::closed_locally;
+}
+
+/// Whether the broker has ended the connection itself, and so has requeued its messages.
+inline bool is_by_peer(client::failure_ptr const& why)
+{
+    return why
+           && (why->code == error::connection_closed_by_peer
+               || why->error.condition == "amqp:connection:forced");
 }
 
 /// Closes `what`, a link or a connection, and waits for the peer's answer; from Ctrl-C on for

@@ -17,6 +17,7 @@
 #include "tools/messages/output_stream.hpp"
 #include "tools/messages/output_window.hpp"
 #include "tools/messages/received_file.hpp"
+#include "tools/messages/requeue_wait.hpp"
 #include "tools/messages/source_inspector.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
 #include "tools/platform/platform.hpp"
@@ -85,6 +86,7 @@ public:
         connection_ = peer.connect(*container_);
         outages_.emplace(connection_);
         broker_ = connection_.remote();
+        requeue_ = requeue_wait{hold_time_of(broker_)};
         renewal_ = client::detail::renewal_for(profile_of(broker_));
         address_ = s_.peer.address_on(connection_, address);
         subscribe_to_exchange();
@@ -252,12 +254,11 @@ private:
                    || (needs_peek(broker_) && settlements_.held() == 0));
     }
 
-    /// Why the queue has messages that the broker does not deliver; empty if it has none.
-    std::string withheld_messages()
+    /// Why the queue may have messages that the broker does not deliver; empty if it has none.
+    std::string withheld_messages(source_report const& report)
     {
-        if (!is_inspectable())
-            return {};
-        auto const report = inspector_->report(false);
+        if (!report.answered)
+            return "the queue is unavailable, and may still have messages";
         if (report.ready.value_or(0) == 0)
             return {};
         auto const limit =
@@ -279,8 +280,11 @@ private:
     /// Messages that have only just arrived are no failure, so they get time to be delivered.
     bool is_really_empty()
     {
-        auto const cause = withheld_messages();
+        auto const report = is_inspectable() ? inspector_->report(false) : source_report{};
+        auto const cause = withheld_messages(report);
         if (cause.empty()) {
+            if (!has_requeued(report))
+                return false;
             if (inspector_->may_hide_messages())
                 fail(source_inspector::hidden_messages);
             return true;
@@ -292,6 +296,38 @@ private:
         else
             std::this_thread::sleep_for(glance);
         return false;
+    }
+
+    /// @returns whether the connection is down
+    bool watch_outages()
+    {
+        auto const status = outages_->poll();
+        auto const& chosen = s_.selection;
+        if (std::exchange(cuts_, status.cuts) != status.cuts && s_.drain && !chosen.browse
+            && !chosen.offset && !chosen.sql)
+            requeue_.on_cut(clock::now());
+        return status.is_reconnecting;
+    }
+
+    bool has_requeued(source_report const& report)
+    {
+        watch_outages();
+        if (requeue_.on_empty(report.other_consumers, clock::now()))
+            return true;
+        if (requeue_.may_be_held(clock::now()) && !std::exchange(told_of_requeue_, true))
+            note("waiting for the broker to requeue the messages of the lost connection");
+        std::this_thread::sleep_for(glance);
+        return false;
+    }
+
+    /// Silence says nothing about the queue unless the broker could have delivered its messages.
+    void check_timeout()
+    {
+        if (watch_outages())
+            fail("--timeout ended during an outage, so the source may still have messages");
+        else if (requeue_.may_be_held(clock::now()))
+            fail("the broker may still hold messages for the lost connection; run the command "
+                 "again");
     }
 
     /// Without --drain, a broker's limit on unsettled messages looks like an empty queue.
@@ -366,9 +402,11 @@ private:
                 confirm(0ms);
             return false;
         }
-        if (!seems_empty)
-            return !is_at_unsettled_limit(is_ending) && is_ending;
-        return is_really_empty();
+        if (seems_empty)
+            return is_really_empty();
+        if (is_ending)
+            check_timeout();
+        return !is_at_unsettled_limit(is_ending) && is_ending;
     }
 
     // ---- credit
@@ -410,6 +448,7 @@ private:
     {
         if (auto d = receiver_.try_receive())
             return d;
+        watch_outages();
         output_->flush();
         if (!unconfirmed_.empty() && (!output_->needs_sync() || !removes()))
             confirm(0ms);
@@ -685,6 +724,7 @@ private:
             o.add("received", t.received).add("answer", s_.ack == answer::none ? "none" : what);
             o.add("answered", s_.ack == answer::none ? 0 : settlements_.succeeded());
             o.add("malformed", t.malformed).add("unanswered", settlements_.failed());
+            o.add("source_confirmed", confirmed_);
             if (streamed())
                 o.add("octets", octets_);
             o.add("seconds", took_.count()).add("messages_per_second", rate);
@@ -730,6 +770,9 @@ private:
     std::unique_ptr<client::container> container_;
     client::connection connection_;
     std::optional<outage_watch> outages_;
+    std::uint64_t cuts_ = 0;  // of those outages
+    requeue_wait requeue_{0ms};
+    bool told_of_requeue_ = false;
     client::remote_open broker_;
     std::string address_;
     rabbitmq::management topology_;  // restores the temporary queue after a reconnect

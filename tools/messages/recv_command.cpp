@@ -90,7 +90,7 @@ void add_recv(CLI::App& program, action& chosen)
                 "A message is accepted only when it is on the disk, or has been read from the "
                 "pipe. The others stay in the queue, also after Ctrl-C.\n"
                 "Exit status: 0 success; 1 fewer messages than --count, --drain left messages, a "
-                "message could not be read or written, or the connection was lost; 2 could not run.");
+                "message could not be read or written, or an outage ended the run; 2 could not run.");
     s->peer.add_to(app);
     s->peer.add_capability_to(app);
     app.get_option("URL")->required();

@@ -115,9 +115,10 @@ public:
         began_ = advanced_ = unblocked_ = clock::now();
         send_all();
         finish();
-        auto const was_cut_at_end = problem_.empty() && !has_ended_in_order(connection_);
-        if (s_.settled && (outages_->poll().losses != 0 || was_cut_at_end))
-            note("warning: a connection was lost, and with it any presettled messages in flight");
+        auto const is_end_unconfirmed = problem_.empty() && !has_ended_in_order(connection_);
+        if (s_.settled && (outages_->poll().losses != 0 || is_end_unconfirmed))
+            note("warning: a connection did not close cleanly, so presettled messages in flight "
+                 "may be lost");
         summary();
         return all_succeeded() && problem_.empty() ? 0 : 1;
     }

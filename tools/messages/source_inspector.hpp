@@ -25,6 +25,9 @@ std::uint8_t priority_of(bytes_view encoded_message);
 /// Whether only a browser shows the messages that its queues keep back for other consumers.
 bool needs_peek(client::remote_open const& broker);
 
+/// How long the broker may take to notice a dead connection and requeue its messages.
+std::chrono::milliseconds hold_time_of(client::remote_open const& broker);
+
 /// Its calls block. Not thread-safe.
 class source_inspector {
 public:

@@ -13,16 +13,6 @@
 #include <utility>
 
 namespace sluice::tools {
-namespace {
-
-bool is_by_peer(client::failure_ptr const& why)
-{
-    return why
-           && (why->code == error::connection_closed_by_peer
-               || why->error.condition == "amqp:connection:forced");
-}
-
-}  // namespace
 
 move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
                              source_inspector inspector, move_target& to, move_limits limits)

@@ -402,14 +402,12 @@ private:
                              .keeps_messages = chosen.browse || chosen.offset || chosen.sql,
                              .is_filtered = !chosen.selector.empty(),
                              .drains_early = profile.answers_drain_early,
-                             .reconnects = s_.source.reconnect};
+                             .reconnects = s_.source.reconnect,
+                             .hold_time = hold_time_of(source_.broker)};
         if (profile.limits_deliveries_by_default && !traits.keeps_messages) {
             auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
             traits.limits_deliveries = limits_deliveries_ = !queue || queue->type == "quorum";
         }
-        // [2.4.5] A peer announces half of its idle timeout.
-        if (auto const idle = source_.broker.idle_timeout; idle > 0ms)
-            traits.hold_time = std::min<std::chrono::milliseconds>(2 * idle + 5s, 5min);
         auto const session = begin_session();
         receiver_ = session.open_receiver(source_.address, link_for(chosen));
         // Annotations tell a stream's messages apart, and a new dead letter from a redelivery.
