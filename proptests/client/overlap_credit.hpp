@@ -276,8 +276,12 @@ private:
             return;
         }
         if (chosen_window(at) > 0 && is_asked(last_order(at)->started, at)) {
-            t_.require(credit <= largest_window(at), "prefetch", *link_.open,
-                       "keeps too much credit");
+            // If a buffered message has served the question, the drain is still in force, and a
+            // loss restores the credit of the unread ones.
+            auto const unread = std::ranges::count_if(
+                all_, [&](arrivals::entry const& e) { return !e.use && e.wire->on != &wire; });
+            t_.require(credit <= std::max(largest_window(at), static_cast<int>(unread)), "prefetch",
+                       *link_.open, "keeps too much credit");
             return;
         }
         auto [since, added, before] = manual_credit();

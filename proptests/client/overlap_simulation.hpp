@@ -83,7 +83,10 @@ private:
     {
         auto m = stock_broker(kind);
         m.frame_size = program_.has_larger_frames ? 1'024 : 512;
-        m.idle_timeout_ms = program_.has_heartbeats ? 300 * std::max(stall_count(), 1U) : 0;
+        // While it writes a long backlog, such a broker reads no heartbeat.
+        auto const hears_heartbeats = !m.queues_ahead || !program_.has_long_messages;
+        m.idle_timeout_ms =
+            program_.has_heartbeats && hears_heartbeats ? 300 * std::max(stall_count(), 1U) : 0;
         m.credit = 0;
         m.session_window = program_.has_small_windows ? 3 : 100;
         m.max_message_size = message_size_max;
