@@ -153,6 +153,24 @@ class Endings(WithNode):
                 done = self.sluice('recv', f'{url}/q', '--reconnect', '--timeout', '3', *options, status=1)
                 self.assertIn('ended during an outage', done.stderr)
 
+    def test_draining_fails_at_its_timeout_if_the_broker_has_not_answered(self):
+        self.sluice('send', f'{self.url}/q', '-b', 'x')
+        with relay(self.port, upstream=lambda f: b'' if f[8:11] == FLOW else f) as url:
+            self.assertIn('did not confirm', self.sluice('recv', f'{url}/q', '--drain', '--timeout', '0.5', status=1).stderr)
+        self.assertEqual(self.sluice('recv', f'{self.url}/q', '--drain', '--timeout', '1ms').stdout, 'x\n')
+
+    def test_draining_a_topic_does_not_wait_after_a_cut(self):
+        was_cut = threading.Event()
+
+        def cut_once(frame):
+            if frame[8:11] != FLOW or was_cut.is_set():
+                return frame
+            was_cut.set()
+            return cut(b'')
+        with relay(self.port, upstream=cut_once) as url:
+            done = self.sluice('recv', f'{url}/news', '--capability', 'topic', '--drain', '--reconnect', '--timeout', '20')
+        self.assertNotIn('requeue', done.stderr)
+
     def test_draining_fails_if_the_connection_is_lost_while_it_looks_for_leftovers(self):
         with relay(self.port, upstream=down_from(TRANSFER)) as url:  # of the management request
             self.sluice('recv', f'{url}/q', '--drain', status=1)

@@ -14,6 +14,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using time_point = requeue_wait::time_point;
+using ruling = requeue_wait::ruling;
 
 TEST(RequeueWait, ADrainCountsOnlyAfterTheBrokerHasEndedEveryCutLink)
 {
@@ -36,9 +37,10 @@ TEST(RequeueWait, ADrainCountsOnlyAfterTheBrokerHasEndedEveryCutLink)
                 std::ranges::count_if(ends, [&](time_point end) { return end > now; }));
         };
         auto is_due = true;
+        std::optional<time_point> waits_since;
         for (int step = 0; step < 60; ++step) {
             if (random() % 10 == 0) {
-                ends.push_back(now + up_to(hold_time));
+                ends.push_back(now + up_to(counts_consumers ? 3 * hold_time : hold_time));
                 all_noticed_by = now + hold_time;
                 wait.on_cut(now);
                 is_due = false;
@@ -47,12 +49,16 @@ TEST(RequeueWait, ADrainCountsOnlyAfterTheBrokerHasEndedEveryCutLink)
             now += up_to(2s);
             auto const others =
                 counts_consumers ? std::optional{neighbours + cut_links()} : std::nullopt;
-            EXPECT_TRUE(wait.may_be_held(now) || cut_links() == 0);
-            if (wait.on_empty(others, now))
-                EXPECT_EQ(held_at_drain, 0u);
-            else
-                EXPECT_FALSE(is_due);
-            is_due = is_due || others == 0u || now >= all_noticed_by;
+            auto const result = wait.on_empty(others, now);
+            EXPECT_TRUE(result == ruling::empty ? held_at_drain == 0 : !is_due);
+            if (result == ruling::overdue) {
+                EXPECT_GT(now - waits_since.value_or(now), 2 * hold_time);
+                break;
+            }
+            waits_since =
+                result == ruling::wait ? std::optional{waits_since.value_or(now)} : std::nullopt;
+            EXPECT_LE(now - waits_since.value_or(now), 2 * hold_time);
+            is_due = is_due || (others ? others == 0u : now >= all_noticed_by);
         }
     }
 }

@@ -47,6 +47,13 @@ using clock = std::chrono::steady_clock;
 constexpr auto batch_pause = 2ms;
 /// How long a queue may have messages without delivering one, before they count as withheld.
 constexpr auto withheld_for_max = 3s;
+/// The shortest --timeout of a drain, whose confirmation can take that long.
+constexpr auto drain_timeout_min = withheld_for_max + 2s;
+
+constexpr auto unconfirmed_end =
+    "the broker did not confirm that the queue is empty; use --timeout instead of --drain";
+constexpr auto held_by_lost_link =
+    "the broker may still hold messages for the lost connection; run the command again";
 
 /// The summary may go to a reader that has stalled, and nothing else is left to do by then.
 void exit_if_stalled(std::stop_token const& printed, int status)
@@ -206,8 +213,7 @@ private:
     {
         if (totals_.received != 0 || over() || s_.selection.offset || s_.selection.browse)
             return;
-        if (auto const queue = find_rabbitmq_queue(connection_, address_);
-            queue && queue->type == "stream")
+        if (is_stream())
             note("this is a stream, so only new messages arrive; use --offset first to read the "
                  "stored ones");
     }
@@ -302,32 +308,41 @@ private:
     bool watch_outages()
     {
         auto const status = outages_->poll();
-        auto const& chosen = s_.selection;
-        if (std::exchange(cuts_, status.cuts) != status.cuts && s_.drain && !chosen.browse
-            && !chosen.offset && !chosen.sql)
+        if (std::exchange(cuts_, status.cuts) != status.cuts && s_.drain)
             requeue_.on_cut(clock::now());
         return status.is_reconnecting;
     }
 
-    bool has_requeued(source_report const& report)
+    bool is_stream() const
     {
-        watch_outages();
-        if (requeue_.on_empty(report.other_consumers, clock::now()))
-            return true;
-        if (requeue_.may_be_held(clock::now()) && !std::exchange(told_of_requeue_, true))
-            note("waiting for the broker to requeue the messages of the lost connection");
-        std::this_thread::sleep_for(glance);
-        return false;
+        auto const queue = find_rabbitmq_queue(connection_, address_);
+        return queue && queue->type == "stream";
     }
 
-    /// Silence says nothing about the queue unless the broker could have delivered its messages.
+    bool has_requeued(source_report const& report)
+    {
+        using ruling = requeue_wait::ruling;
+        watch_outages();
+        if (!requeue_.may_be_held() || s_.selection.browse || reads_topic() || is_stream())
+            return true;
+        auto const result = requeue_.on_empty(report.other_consumers, clock::now());
+        if (result == ruling::overdue)
+            fail(held_by_lost_link);
+        if (result == ruling::wait) {
+            if (!std::exchange(told_of_requeue_, true))
+                note("waiting for the broker to requeue the messages of the lost connection");
+            std::this_thread::sleep_for(500ms);
+        }
+        return result == ruling::empty;
+    }
+
+    /// Silence ends no drain, and says nothing while the connection is down.
     void check_timeout()
     {
         if (watch_outages())
             fail("--timeout ended during an outage, so the source may still have messages");
-        else if (requeue_.may_be_held(clock::now()))
-            fail("the broker may still hold messages for the lost connection; run the command "
-                 "again");
+        else if (s_.drain)
+            fail(requeue_.may_be_held() ? held_by_lost_link : unconfirmed_end);
     }
 
     /// Without --drain, a broker's limit on unsettled messages looks like an empty queue.
@@ -437,7 +452,8 @@ private:
     /// @pre --timeout is given
     std::chrono::duration<double> time_left() const
     {
-        return std::chrono::duration<double>{*s_.timeout}
+        std::chrono::duration<double> const least = s_.drain ? drain_timeout_min : 0s;
+        return std::max(std::chrono::duration<double>{*s_.timeout}, least)
                - (clock::now() - std::max(last_, settled_at_));
     }
     bool is_late() const { return s_.timeout && time_left() < 0s; }
@@ -463,8 +479,7 @@ private:
             if (e.code() != make_error_code(error::timed_out))
                 fail(plain_text(e));
             else if (asks && !s_.timeout)
-                fail("the broker did not confirm that the queue is empty; use --timeout instead of "
-                     "--drain");
+                fail(unconfirmed_end);
             return {};
         }
     }

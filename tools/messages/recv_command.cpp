@@ -96,7 +96,8 @@ void add_recv(CLI::App& program, action& chosen)
     app.get_option("URL")->required();
     app.add_option("-c,-n,--count", s->count, "stop after this many messages")->check(above_zero());
     app.add_option("-t,--timeout", s->timeout,
-                   "stop after this long without a message: 5, 5s, 500ms")
+                   "stop after this long without a message: 5, 5s, 500ms; with --drain, fail "
+                   "then, but not before 5s")
         ->check(above_zero());
     app.add_flag("--drain", s->drain, "stop when the queue is empty");
     app.add_flag("--reconnect", s->peer.reconnect,
