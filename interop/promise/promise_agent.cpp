@@ -393,7 +393,15 @@ void channel_ack(job& j, client::connection const& c)
 {
     work_on_channel(j, c, [&j](text_channel const& jobs) {
         auto value = jobs.recv_ack().value();
-        j.process(*value) ? value.ack() : value.reject("it is invalid");
+        auto const n = (*value).substr(1, 4);
+        if (!j.process(*value))
+            return value.reject("it is invalid");
+        try {
+            value.ack();
+        } catch (std::exception const& e) {  // stop() has requeued it
+            j.report("log unconfirmed " + n + ' ' + e.what());
+            throw;
+        }
     });
 }
 

@@ -9,6 +9,7 @@ from promise_cases import DISPATCHERS, MOVERS, PREFETCH, RETURNING, Case
 # The limits of the promise
 LOOKAHEAD = 16  # messages that each worker of a consumer may fetch to find another group
 BEHIND_FAILED_GROUPS = 1024  # messages that a consumer may hold unseen
+EXPIRED_HELD = 21  # expired messages of a quorum queue that a `move` holds, if it moves none
 REJECTED_IN_OUTAGE = 30  # messages that a handler which gives up may reject in a minute
 
 
@@ -90,6 +91,8 @@ def dead_letters_max(case: Case, with_blanks: int) -> int:
     if not counts_returns(case):
         return 0
     allowed = with_blanks + with_blanks // 4 + 10
+    if case.is_stale and case.way == 'sluice-move':  # It holds expired messages until it ends.
+        allowed = max(allowed, EXPIRED_HELD if case.broker == 'rabbitmq4' else case.count)
     if case.way == 'consume' and case.groups != 'none':
         allowed += (LOOKAHEAD + 1) * case.concurrency  # Each worker also has the message that it runs or asks for.
         allowed += BEHIND_FAILED_GROUPS if case.failure in ('outage', 'poison') else 0
