@@ -156,8 +156,13 @@ class Endings(WithNode):
     def test_draining_fails_at_its_timeout_if_the_broker_has_not_answered(self):
         self.sluice('send', f'{self.url}/q', '-b', 'x')
         with relay(self.port, upstream=lambda f: b'' if f[8:11] == FLOW else f) as url:
-            self.assertIn('did not confirm', self.sluice('recv', f'{url}/q', '--drain', '--timeout', '0.5', status=1).stderr)
+            self.assertIn('raise or omit', self.sluice('recv', f'{url}/q', '--drain', '--timeout', '0.5', status=1).stderr)
         self.assertEqual(self.sluice('recv', f'{self.url}/q', '--drain', '--timeout', '1ms').stdout, 'x\n')
+
+    def test_a_timeout_does_not_end_a_message_that_is_still_arriving(self):
+        self.sluice('send', f'{self.url}/q', '--size', '3M')
+        with relay(self.port, slow=True) as url:
+            self.assertIn('1 accepted', self.sluice('recv', f'{url}/q', '--format', 'none', '--timeout', '1.5').stderr)
 
     def test_draining_a_topic_does_not_wait_after_a_cut(self):
         was_cut = threading.Event()

@@ -1469,6 +1469,15 @@ class StockArtemis(Shell):
         for command in "recv $Q --drain", "move $Q $Q.to":
             self.sh(f"sluice {command} --selector k=1", 1, "does not deliver")
 
+    def test_draining_an_unnamed_topic_does_not_wait_after_a_cut(self) -> None:
+        self.sh("sluice send $Q -b x --capability topic")
+        relay = self.relay("R")
+        reader = self.start("exec sluice recv $R --drain --reconnect --timeout 20 --trace")
+        self.assertTrue(any(b"flow" in line for line in reader.stderr))
+        relay.cut()
+        self.finish(reader)
+        self.assertNotIn("requeue", self.errors)
+
     def test_move_refuses_an_existing_topic(self) -> None:
         self.sh("sluice send $Q.news -b x --capability topic; sluice send $Q -b kept")
         self.sh("sluice move $Q $Q.news", 2, "--to-capability topic")

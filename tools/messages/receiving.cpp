@@ -50,8 +50,8 @@ constexpr auto withheld_for_max = 3s;
 /// The shortest --timeout of a drain, whose confirmation can take that long.
 constexpr auto drain_timeout_min = withheld_for_max + 2s;
 
-constexpr auto unconfirmed_end =
-    "the broker did not confirm that the queue is empty; use --timeout instead of --drain";
+constexpr auto unconfirmed_in_time =
+    "the broker did not confirm within --timeout that the queue is empty; raise or omit it";
 constexpr auto held_by_lost_link =
     "the broker may still hold messages for the lost connection; run the command again";
 
@@ -151,12 +151,18 @@ private:
                || granted.distribution_mode == "copy";
     }
 
+    /// As reads_topic(), but asks a broker that has not said so.
+    bool finds_topic() const
+    {
+        return reads_topic()
+               || (s_.peer.capabilities.empty() && is_unnamed_topic(connection_, address_));
+    }
+
     /// Whether giving up on the reader loses nothing. A queue may end with its consumer, and only
     /// RabbitMQ 4 and the embedded broker tell. Elsewhere, the pipe must have all that was wanted.
     bool can_end_unread() const
     {
-        if (has_presettled_ || reads_topic() || client::detail::is_exchange({.address = address_})
-            || (s_.peer.capabilities.empty() && is_unnamed_topic(connection_, address_)))
+        if (has_presettled_ || client::detail::is_exchange({.address = address_}) || finds_topic())
             return false;
         if (!rabbitmq::is_supported(broker_))
             return has_written_all_ || is_sluice_node(broker_);
@@ -323,7 +329,7 @@ private:
     {
         using ruling = requeue_wait::ruling;
         watch_outages();
-        if (!requeue_.may_be_held() || s_.selection.browse || reads_topic() || is_stream())
+        if (!requeue_.may_be_held() || s_.selection.browse || finds_topic() || is_stream())
             return true;
         auto const result = requeue_.on_empty(report.other_consumers, clock::now());
         if (result == ruling::overdue)
@@ -342,7 +348,7 @@ private:
         if (watch_outages())
             fail("--timeout ended during an outage, so the source may still have messages");
         else if (s_.drain)
-            fail(requeue_.may_be_held() ? held_by_lost_link : unconfirmed_end);
+            fail(requeue_.may_be_held() ? held_by_lost_link : unconfirmed_in_time);
     }
 
     /// Without --drain, a broker's limit on unsettled messages looks like an empty queue.
@@ -454,11 +460,16 @@ private:
     {
         std::chrono::duration<double> const least = s_.drain ? drain_timeout_min : 0s;
         return std::max(std::chrono::duration<double>{*s_.timeout}, least)
-               - (clock::now() - std::max(last_, settled_at_));
+               - (clock::now() - std::max({last_, settled_at_, heard_at_}));
     }
     bool is_late() const { return s_.timeout && time_left() < 0s; }
 
     // ---- one message
+
+    std::uint64_t frames_received() const
+    {
+        return connection_.counters().sessions.transfers_received;
+    }
 
     client::delivery next()
     {
@@ -472,6 +483,7 @@ private:
         auto const asks = s_.drain && !is_in_batch;
         if (asks && !unconfirmed_.empty())
             confirm(0ms);
+        auto const frames = s_.timeout ? frames_received() : 0;
         try {
             return asks ? receive_unless_empty()
                         : receiver_.receive(is_in_batch ? batch_pause : glance);
@@ -479,7 +491,10 @@ private:
             if (e.code() != make_error_code(error::timed_out))
                 fail(plain_text(e));
             else if (asks && !s_.timeout)
-                fail(unconfirmed_end);
+                fail("the broker did not confirm that the queue is empty; use --timeout instead of "
+                     "--drain");
+            else if (s_.timeout && frames_received() != frames)  // of a large message
+                heard_at_ = clock::now();
             return {};
         }
     }
@@ -801,6 +816,7 @@ private:
     std::uint64_t checked_at_ = 0;  // messages received when the queue was last found empty
     unconfirmed_output<client::delivery> unconfirmed_;
     clock::time_point settled_at_;
+    clock::time_point heard_at_;  // of a message that has not arrived in full
     settlements settlements_{s_.ack};
     file_names files_ = s_.files;
     client::detail::owned_prefetch prefetch_;
