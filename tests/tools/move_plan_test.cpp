@@ -364,6 +364,9 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
             auto const passes = s.expired.empty() ? 3u : 4u;
             EXPECT_LE(w.deliveries(), (s.traits.may_route_back ? passes : 1u) * s.sizes.size());
         }
+        if (!s.loops && s.cuts.empty()) {
+            EXPECT_LE(w.deliveries(), 2 * (w.stored() + w.plan().totals().expired) + 1);
+        }
         if (!s.identical && !s.loops) {
             EXPECT_LE(w.plan().totals().moved, w.stored());
         }
@@ -422,15 +425,19 @@ TEST(MovePlan, DoesNotTakeAProducerOfIdenticalMessagesForARouteBack)
 TEST(MovePlan, MovesAWindowInEachRoundTripAtAnyDistance)
 {
     for (auto const distance : {60ms, 120ms, 600ms}) {
-        world const w{{.sizes = std::vector<std::size_t>(20'000, 100), .round_trip = distance}};
-        EXPECT_EQ(w.stored(), 20'000u);
-        EXPECT_LT(w.took(), 16 * (distance + 20ms));
+        scenario s{.sizes = std::vector<std::size_t>(20'000, 100), .round_trip = distance};
+        constexpr int doublings = 10;  // until the target has earned the window
+        EXPECT_EQ(world{s}.stored(), 20'000u);
+        EXPECT_LT(world{s}.took(), (16 + doublings) * (distance + 20ms));
+        s.traits.is_topic = true;
+        EXPECT_LT(world{s}.took(), 16 * (distance + 20ms));
     }
 }
 
 TEST(MovePlan, RequestsOnlyAsManyLargeMessagesAsFitTheByteLimit)
 {
     world const w{{.limits = {.count = 30},
+                   .traits = {.is_topic = true},
                    .sizes = std::vector<std::size_t>(30, 10 << 20),
                    .refused = 1,
                    .target_delay = 5s}};

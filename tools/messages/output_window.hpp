@@ -1,4 +1,4 @@
-// How many messages may be on their way from the broker to the output.
+// How many messages may be on their way from the broker to the output of `recv` or `move`.
 #pragma once
 
 #include <algorithm>

@@ -108,18 +108,17 @@ std::uint64_t move_plan::room_for_old() const noexcept
 }
 
 /// Credit is exact, because a surplus message would count as a delivery attempt. For the same
-/// reason, only one message is requested until the target has stored one, and one more for each
-/// that had expired.
+/// reason, the target has to earn its window.
 std::uint32_t move_plan::renew_credit() noexcept
 {
-    using enum client::detail::renewal_step;
+    std::uint64_t window = limits_.window;
+    if (earned_.size() < output_window::size_max)
+        window = std::min(window, earned_.size());
+    auto const room = window - std::min<std::uint64_t>(window, in_flight_);
     auto const fitting = (bytes_max - bytes_) / (expected_size_ + 1) + (in_flight_ == 0 ? 1 : 0);
-    auto const target =
-        std::min<std::uint64_t>({wanted(), limits_.window - in_flight_, fitting, room_for_old()});
-    if (totals_.moved + totals_.in_both != 0)
-        return prefetch_.renew({.target = target}, quarter);
-    return prefetch_.renew({.target = in_flight_ == 0 ? std::min(target, 1 + skipped_) : 0},
-                           all_credit);
+    return prefetch_.renew(
+        {.target = std::min<std::uint64_t>({wanted(), room, fitting, room_for_old()})},
+        client::detail::renewal_step::quarter);
 }
 
 void move_plan::on_priority(std::uint8_t priority) noexcept
@@ -175,12 +174,15 @@ void move_plan::record(ticket const& message, send_result result, bool accepted,
     --in_flight_;
     bytes_ -= message.size;
     progress_ = now;
-    if (result == send_result::expired)
-        return skip(message);
-    if (result != send_result::stored) {
+    if (result == send_result::refused || result == send_result::unknown) {
         ++(result == send_result::refused ? totals_.returned : totals_.unknown);
         return on_failure();
     }
+    earned_.on_confirmed(1, now);
+    if (result == send_result::expired)
+        return skip(message);
+    if (source_.keeps_messages || source_.is_topic)
+        earned_.open_fully();
     ++(accepted ? totals_.moved : totals_.in_both);
     if (accepted && source_.reconnects)
         redeliveries_.on_done(message.fingerprint, message.number <= taken_before_loss_);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tools/common/source_report.hpp"
+#include "tools/messages/output_window.hpp"
 #include "tools/move/loop_guard.hpp"
 #include "tools/move/redelivery_watch.hpp"
 #include "tools/move/route_check.hpp"
@@ -29,7 +30,8 @@ struct source_traits {
     bool has_target_name = false;
     /// The target may be this queue on another node, so a message that is back has not moved.
     bool may_route_back = false;
-    bool keeps_messages = false;     ///< it is browsed, or is a stream
+    bool keeps_messages = false;  ///< it is browsed, or is a stream
+    bool is_topic = false;
     bool limits_deliveries = false;  ///< by default, it deletes a message that returns too often
     bool is_filtered = false;
     bool drains_early = false;  ///< it can answer a drain while it has messages
@@ -82,6 +84,8 @@ enum class move_verdict : std::uint8_t {
 ///  6. Where the source limits deliveries, each run brings the expired messages closer to deletion.
 ///     A run that leaves one is not `complete`. It requests no more once the old ones exceed the
 ///     moved ones by more than old_max, unless only a signal ends it: a restart would return them.
+///  7. A queue counts each message that a failing run returns. So a run takes at most one more than
+///     twice the number that were stored or had expired.
 class move_plan {
 public:
     using time_point = std::chrono::steady_clock::time_point;
@@ -184,6 +188,7 @@ private:
     std::size_t expected_size_ = 0;  // of the next messages
     time_point progress_;            // for the timeout
     client::detail::owned_prefetch prefetch_;
+    output_window earned_;
     /// Traffic or a loss makes it `unknown`, so that no older answer counts.
     enum class emptiness : std::uint8_t { unknown, asked, confirmed };
     emptiness empty_ = emptiness::unknown;

@@ -400,6 +400,7 @@ private:
                              .has_target_name = may_be_one_queue(),
                              .may_route_back = may_cross_cluster(),
                              .keeps_messages = chosen.browse || chosen.offset || chosen.sql,
+                             .is_topic = source_.is_topic(),
                              .is_filtered = !chosen.selector.empty(),
                              .drains_early = profile.answers_drain_early,
                              .reconnects = s_.source.reconnect,
