@@ -3,11 +3,9 @@
 #include "tools/messages/receiving.hpp"
 
 #include "codec/lenient_decoding.hpp"
-#include "io/memory_limit.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
-#include "tools/common/outage_watch.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
@@ -17,8 +15,7 @@
 #include "tools/messages/output_stream.hpp"
 #include "tools/messages/output_window.hpp"
 #include "tools/messages/received_file.hpp"
-#include "tools/messages/requeue_wait.hpp"
-#include "tools/messages/source_inspector.hpp"
+#include "tools/messages/recv_source.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
 #include "tools/platform/platform.hpp"
 
@@ -45,15 +42,8 @@ using clock = std::chrono::steady_clock;
 
 /// A pause that ends a batch. The broker may be waiting for the batch's settlements.
 constexpr auto batch_pause = 2ms;
-/// How long a queue may have messages without delivering one, before they count as withheld.
-constexpr auto withheld_for_max = 3s;
 /// The shortest --timeout of a drain, whose confirmation can take that long.
-constexpr auto drain_timeout_min = withheld_for_max + 2s;
-
-constexpr auto unconfirmed_in_time =
-    "the broker did not confirm within --timeout that the queue is empty; raise or omit it";
-constexpr auto held_by_lost_link =
-    "the broker may still hold messages for the lost connection; run the command again";
+constexpr auto drain_timeout_min = drain_end::withheld_for_max + 2s;
 
 /// The summary may go to a reader that has stalled, and nothing else is left to do by then.
 void exit_if_stalled(std::stop_token const& printed, int status)
@@ -91,14 +81,16 @@ public:
         peer.frame_size = s_.selection.frame_size(peer.frame_size);
         peer.await_broker(s_.timeout);
         connection_ = peer.connect(*container_);
-        outages_.emplace(connection_);
         broker_ = connection_.remote();
-        requeue_ = requeue_wait{hold_time_of(broker_)};
         renewal_ = client::detail::renewal_for(profile_of(broker_));
         address_ = s_.peer.address_on(connection_, address);
         subscribe_to_exchange();
         receiver_ = connection_.open_receiver(address_, link());
-        if (reads_topic())
+        source_.emplace(s_,
+                        recv_source::link{connection_, address_, [this] { return stop_->requested(); },
+                                          [this](std::string const& text) { note(text); }},
+                        receiver_);
+        if (source_->is_named_topic())
             window_.open_fully();
         if (s_.ack != answer::accept && s_.ack != answer::reject)
             note(delivery_limit_warning(connection_, address_));
@@ -111,7 +103,6 @@ public:
         stop_.emplace();
         output_->limit_waits(stop_->token(), s_.timeout, [this] { return can_end_unread(); });
         began_ = last_ = clock::now();
-        inspector_.emplace(inspected_source());
         if (streamed())
             copier_.emplace(receiver_, *stop_);
         receive_all();
@@ -142,27 +133,11 @@ private:
         return (s_.ack == answer::accept || s_.ack == answer::reject) && !s_.selection.browse;
     }
 
-    bool reads_topic() const
-    {
-        if (profile_of(connection_.remote()).is_qualified_queue(address_))
-            return false;
-        auto const granted = receiver_.remote().source;
-        return is_topic(address_, s_.peer.capabilities) || is_topic({}, granted.capabilities)
-               || granted.distribution_mode == "copy";
-    }
-
-    /// As reads_topic(), but asks a broker that has not said so.
-    bool finds_topic() const
-    {
-        return reads_topic()
-               || (s_.peer.capabilities.empty() && is_unnamed_topic(connection_, address_));
-    }
-
     /// Whether giving up on the reader loses nothing. A queue may end with its consumer, and only
     /// RabbitMQ 4 and the embedded broker tell. Elsewhere, the pipe must have all that was wanted.
     bool can_end_unread() const
     {
-        if (has_presettled_ || client::detail::is_exchange({.address = address_}) || finds_topic())
+        if (has_presettled_ || client::detail::is_exchange({.address = address_}) || source_->is_any_topic())
             return false;
         if (!rabbitmq::is_supported(broker_))
             return has_written_all_ || is_sluice_node(broker_);
@@ -219,7 +194,7 @@ private:
     {
         if (totals_.received != 0 || over() || s_.selection.offset || s_.selection.browse)
             return;
-        if (is_stream())
+        if (source_->is_stream())
             note("this is a stream, so only new messages arrive; use --offset first to read the "
                  "stored ones");
     }
@@ -228,127 +203,19 @@ private:
     /// brokers that report what is left in a queue need no warning.
     void warn_of_skipped_messages()
     {
-        if (s_.drain && !over() && s_.max_message_size != 0 && !is_inspectable())
+        if (s_.drain && !over() && s_.max_message_size != 0 && !source_->is_inspectable(settlements_.held()))
             note(fmt::format("warning: messages larger than {} may still be in the queue",
                              counted(s_.max_message_size, "byte")));
     }
 
     // ---- messages that the broker keeps back
 
-    source_inspector::source inspected_source()
-    {
-        auto open_browser = [this](source_inspector::view which, std::string const&) {
-            auto browsing =
-                which == source_inspector::view::unfiltered ? source_selection{} : s_.selection;
-            browsing.browse = true;
-            client::receiver_options o;
-            o.credit_window = 0;
-            o.source.capabilities = s_.peer.capabilities;
-            return connection_.begin().open_receiver(
-                address_, browsing.apply(std::move(o), connection_, address_));
-        };
-        auto const is_filtered = !s_.selection.selector.empty();
-        return {.connection = connection_,
-                .address = address_,
-                .is_browsed = s_.selection.browse,
-                .can_peek = needs_peek(broker_) || (is_filtered && is_sluice_node(broker_)),
-                .can_list = is_inspectable(),
-                .is_filtered = is_filtered,
-                .open_browser = open_browser,
-                .is_interrupted = [this] { return stop_->requested(); }};
-    }
-
-    /// A browser of ActiveMQ Classic also sees the messages that this command holds.
-    bool is_inspectable() const
-    {
-        return !s_.selection.browse && !is_topic(address_, s_.peer.capabilities)
-               && (is_sluice_node(broker_) || rabbitmq::is_supported(broker_)
-                   || (needs_peek(broker_) && settlements_.held() == 0));
-    }
-
-    /// Why the queue may have messages that the broker does not deliver; empty if it has none.
-    std::string withheld_messages(source_report const& report)
-    {
-        if (!report.answered)
-            return "the queue is unavailable, and may still have messages";
-        if (report.ready.value_or(0) == 0)
-            return {};
-        auto const limit =
-            s_.max_message_size != 0 ? s_.max_message_size : io::process_memory_limit() / 4;
-        if (auto const queue = find_node_queue(connection_, address_);
-            queue && number_in(queue->body, "bytes") > limit && settlements_.held() == 0)
-            return fmt::format("the queue still has messages, which may be larger than {}; raise "
-                               "--message-size-max, or use --format raw",
-                               counted(limit, "byte"));
-        if (settlements_.held() != 0)
-            return fmt::format("the queue has more messages, but the broker delivers none while "
-                               "{} are unsettled{}; use --browse",
-                               grouped(settlements_.held()),
-                               is_sluice_node(broker_) ? " (its limit is unsettled_max)" : "");
-        return "the queue still has messages that the broker does not deliver; another consumer "
-               "may own them or their group, or they may be too large";
-    }
-
-    /// Messages that have only just arrived are no failure, so they get time to be delivered.
     bool is_really_empty()
     {
-        auto const report = is_inspectable() ? inspector_->report(false) : source_report{};
-        auto const cause = withheld_messages(report);
-        if (cause.empty()) {
-            if (!has_requeued(report))
-                return false;
-            if (inspector_->may_hide_messages())
-                fail(source_inspector::hidden_messages);
-            return true;
-        }
-        if (!withheld_since_ || *withheld_since_ < last_)
-            withheld_since_ = clock::now();
-        if (clock::now() - *withheld_since_ > withheld_for_max)
-            fail(cause);
-        else
-            std::this_thread::sleep_for(glance);
-        return false;
-    }
-
-    /// @returns whether the connection is down
-    bool watch_outages()
-    {
-        auto const status = outages_->poll();
-        if (std::exchange(cuts_, status.cuts) != status.cuts && s_.drain)
-            requeue_.on_cut(clock::now());
-        return status.is_reconnecting;
-    }
-
-    bool is_stream() const
-    {
-        auto const queue = find_rabbitmq_queue(connection_, address_);
-        return queue && queue->type == "stream";
-    }
-
-    bool has_requeued(source_report const& report)
-    {
-        using ruling = requeue_wait::ruling;
-        watch_outages();
-        if (!requeue_.may_be_held() || s_.selection.browse || finds_topic() || is_stream())
-            return true;
-        auto const result = requeue_.on_empty(report.other_consumers, clock::now());
-        if (result == ruling::overdue)
-            fail(held_by_lost_link);
-        if (result == ruling::wait) {
-            if (!std::exchange(told_of_requeue_, true))
-                note("waiting for the broker to requeue the messages of the lost connection");
-            std::this_thread::sleep_for(500ms);
-        }
-        return result == ruling::empty;
-    }
-
-    /// Silence ends no drain, and says nothing while the connection is down.
-    void check_timeout()
-    {
-        if (watch_outages())
-            fail("--timeout ended during an outage, so the source may still have messages");
-        else if (s_.drain)
-            fail(requeue_.may_be_held() ? held_by_lost_link : unconfirmed_in_time);
+        auto const found = source_->check_empty(settlements_.held());
+        if (!found.problem.empty())
+            fail(found.problem);
+        return found.is_empty;
     }
 
     /// Without --drain, a broker's limit on unsettled messages looks like an empty queue.
@@ -425,8 +292,8 @@ private:
         }
         if (seems_empty)
             return is_really_empty();
-        if (is_ending)
-            check_timeout();
+        if (auto const why = is_ending ? source_->problem_at_timeout() : ""; !why.empty())
+            fail(why);
         return !is_at_unsettled_limit(is_ending) && is_ending;
     }
 
@@ -475,7 +342,7 @@ private:
     {
         if (auto d = receiver_.try_receive())
             return d;
-        watch_outages();
+        source_->watch_outages();
         output_->flush();
         if (!unconfirmed_.empty() && (!output_->needs_sync() || !removes()))
             confirm(0ms);
@@ -520,7 +387,7 @@ private:
 
     void take(client::delivery& d)
     {
-        inspector_->on_taken(d.body());
+        source_->on_taken(d.body());
         ++totals_.received;
         prefetch_.on_arrival();
         has_presettled_ = has_presettled_ || d.settled();
@@ -689,7 +556,7 @@ private:
             return;
         if (problem_.empty() && output_->has_given_up())
             problem_ = "after the signal, the reader took nothing of the output for a second";
-        if (problem_.empty() || !has_failed_ || !removes() || reads_topic() || topology_)
+        if (problem_.empty() || !has_failed_ || !removes() || source_->is_named_topic() || topology_)
             return;
         problem_ += "; the messages that are not accepted return to the broker";
         if (!stop_->requested() && !delivery_limit_warning(connection_, address_).empty())
@@ -713,7 +580,7 @@ private:
     {
         took_ = last_ - began_;
         stop_->on_request({});
-        if (s_.drain && settlements_.held() != 0 && wants_more() && !is_inspectable()
+        if (s_.drain && settlements_.held() != 0 && wants_more() && !source_->is_inspectable(settlements_.held())
             && !s_.selection.browse)
             out_.note("sluice recv: the queue may have more messages, because brokers limit how "
                       "many a receiver holds unsettled");
@@ -727,7 +594,7 @@ private:
         in_hand_ = {};
         try {
             confirmed_ = close_within_patience(connection_, *stop_)
-                         && has_ended_in_order(connection_) && outages_->poll().losses == 0;
+                         && has_ended_in_order(connection_) && source_->watch_outages().losses == 0;
         } catch (boost::system::system_error const& e) {
             if (problem_.empty())
                 problem_ = plain_text(e);
@@ -799,10 +666,6 @@ private:
     bool has_written_all_ = false;
     std::unique_ptr<client::container> container_;
     client::connection connection_;
-    std::optional<outage_watch> outages_;
-    std::uint64_t cuts_ = 0;  // of those outages
-    requeue_wait requeue_{0ms};
-    bool told_of_requeue_ = false;
     client::remote_open broker_;
     std::string address_;
     rabbitmq::management topology_;  // restores the temporary queue after a reconnect
@@ -811,8 +674,7 @@ private:
     std::optional<std::int64_t> last_offset_;  // in a stream, of the last message that was written
     std::optional<interrupt> stop_;
     std::optional<body_copier> copier_;
-    std::optional<source_inspector> inspector_;
-    std::optional<clock::time_point> withheld_since_;
+    std::optional<recv_source> source_;
     std::uint64_t checked_at_ = 0;  // messages received when the queue was last found empty
     unconfirmed_output<client::delivery> unconfirmed_;
     clock::time_point settled_at_;

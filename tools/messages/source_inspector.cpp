@@ -65,12 +65,12 @@ bool needs_peek(client::remote_open const& broker)
     return drains_prematurely(broker) || profile_of(broker).hides_withheld_messages;
 }
 
-/// A peer announces half of its idle timeout. [2.4.5]
+/// A peer announces half of its idle timeout [2.4.5]. RabbitMQ 3.10 and 4.2 announce a sixth.
 std::chrono::milliseconds hold_time_of(client::remote_open const& broker)
 {
     using namespace std::chrono_literals;
-    auto const idle = broker.idle_timeout;
-    return idle > 0ms ? std::min<std::chrono::milliseconds>(2 * idle + 5s, 5min) : 60s;
+    auto const idle = broker.idle_timeout * (broker.product == "RabbitMQ" ? 6 : 2);
+    return idle > 0ms ? std::min<std::chrono::milliseconds>(idle + 5s, 10min) : 60s;
 }
 
 bool is_topic(std::string const& address, std::vector<std::string> const& capabilities)
