@@ -437,6 +437,23 @@ class Embedded(Shell):
     def test_bench_names_the_connections_that_its_pairs_need(self) -> None:
         self.sh("sluice bench --embedded --pairs 200", 2, "--connections 2")
 
+    def test_move_returns_few_messages_if_the_target_is_nearly_full(self) -> None:
+        node = Node("--queue", "small:length_max=3")
+        self.addCleanup(node.stop)
+        self.sh("seq 1000 | sluice send $Q -")
+        summary = json.loads(self.sh(f"sluice move $Q {node.url('small')} --json", 1))["summary"]
+        self.assertEqual(summary["moved"], 3)
+        self.assertLessEqual(summary["returned"] + summary["unknown"], 4)
+
+    def test_move_opens_its_whole_window_for_a_topic_or_if_that_is_given(self) -> None:
+        node = Node("--topic", "news")
+        self.addCleanup(node.stop)
+        for source, options in (node.url("news"), ""), (node.url("jobs"), "--window 2000"):
+            mover = self.start(f"exec sluice move {source} $Q --timeout 3 --trace {options}")
+            self.assertTrue(any(b"link-credit=1" in line and b"->" in line for line in mover.stderr))
+            self.sh(f"sluice send {source} -b x")
+            self.finish(mover, says="link-credit=2000")
+
     def test_move_refuses_a_topic_unless_it_is_asked_for(self) -> None:
         node = Node("--topic", "news")
         self.addCleanup(node.kill)

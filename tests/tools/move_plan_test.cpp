@@ -28,6 +28,8 @@ struct scenario {
     std::vector<std::size_t> sizes{};  // one for each message
     counting counts = counting::exact;
     bool identical = false;
+    bool has_twins = false;  // the second half of the queue repeats the first
+    bool marks_redeliveries = true;
     bool loops = false;
     ms loop_delay{0};
     bool withholds = false;  // another consumer is the active one
@@ -100,6 +102,8 @@ scenario generate(dice d)
         if (expiring != 0 && d.one_in(expiring))
             s.expired.insert(id);
     s.traits.limits_deliveries = !s.traits.keeps_messages && d.one_in(3);
+    s.limits.doubles = !d.one_in(3);
+    s.marks_redeliveries = !d.one_in(3);
     return s;
 }
 
@@ -133,7 +137,10 @@ private:
     using step = std::function<void()>;
 
     move_plan::time_point time() const { return move_plan::time_point{now_}; }
-    std::uint64_t fingerprint(std::size_t id) const { return s_.identical ? 1 : id + 1; }
+    std::uint64_t fingerprint(std::size_t id) const
+    {
+        return s_.identical ? 1 : (s_.has_twins ? id % (s_.sizes.size() / 2) : id) + 1;
+    }
     bool is_paused(ms at) const { return at >= s_.pause_begin && at < s_.pause_end; }
     ms awake(ms at) const { return is_paused(at) ? s_.pause_end : at; }
 
@@ -163,6 +170,7 @@ private:
     {
         for (; credit_ != 0 && !ready_.empty() && !s_.withholds; --credit_, ++sent_) {
             held_.insert(ready_.front());
+            deliveries_.insert(ready_.front());
             to_client([this, id = ready_.front()] { inbox_.push_back(id); });
             ready_.pop_front();
         }
@@ -216,7 +224,8 @@ private:
         EXPECT_LT(in_flight_++, s_.limits.window);
         bytes_ += s_.sizes[id];
         plan_.loops().on_taken(fingerprint(id));
-        auto ticket = plan_.on_delivery(s_.sizes[id], fingerprint(id), time());
+        auto ticket = plan_.on_delivery(s_.sizes[id], fingerprint(id),
+                                        s_.marks_redeliveries && deliveries_.count(id) > 1, time());
         ticket.is_old = s_.expired.contains(id) && !s_.expire_on_their_way;
         auto const on_outcome = [this, id, ticket, link = link_] {
             --in_flight_;
@@ -306,6 +315,7 @@ private:
     std::multimap<ms, step> events_;
     std::deque<std::size_t> ready_;
     std::multiset<std::size_t> held_;
+    std::multiset<std::size_t> deliveries_;
     std::deque<std::size_t> inbox_;
     std::set<std::size_t> target_;
     std::uint64_t credit_ = 0;
@@ -364,7 +374,7 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
             auto const passes = s.expired.empty() ? 3u : 4u;
             EXPECT_LE(w.deliveries(), (s.traits.may_route_back ? passes : 1u) * s.sizes.size());
         }
-        if (!s.loops && s.cuts.empty()) {
+        if (s.limits.doubles && !s.loops && s.cuts.empty()) {
             EXPECT_LE(w.deliveries(), 2 * (w.stored() + w.plan().totals().expired) + 1);
         }
         if (!s.identical && !s.loops) {
@@ -372,6 +382,24 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
         }
     }
     EXPECT_TRUE(seeds.count < 1000 || seen.size() >= 7) << "too few kinds of ending occur";
+}
+
+TEST(MovePlan, DoesNotTakeATwinForTheRedeliveryThatEndsACutLink)
+{
+    auto const seeds = test::seeds_from_environment(300);
+    for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+        dice d{seed};
+        auto const count = 2 * (2 + d.below(60));
+        world const w{{.traits = {.reconnects = true, .hold_time = 8s},
+                       .sizes = std::vector<std::size_t>(count, 100),
+                       .counts = d.pick({counting::exact, counting::none}),
+                       .has_twins = true,
+                       .marks_redeliveries = d.one_in(2),
+                       .cuts = {1 + d.below(count)},
+                       .notice_delay = 6s}};
+        EXPECT_EQ(w.plan().verdict(), move_verdict::complete) << "SLUICE_SEED=" << seed;
+        EXPECT_EQ(w.stored(), count) << "SLUICE_SEED=" << seed;
+    }
 }
 
 TEST(MovePlan, PassesExpiredMessagesInFewRoundTripsAndHoldsOnlySoMany)
@@ -429,15 +457,14 @@ TEST(MovePlan, MovesAWindowInEachRoundTripAtAnyDistance)
         constexpr int doublings = 10;  // until the target has earned the window
         EXPECT_EQ(world{s}.stored(), 20'000u);
         EXPECT_LT(world{s}.took(), (16 + doublings) * (distance + 20ms));
-        s.traits.is_topic = true;
+        s.limits.doubles = false;
         EXPECT_LT(world{s}.took(), 16 * (distance + 20ms));
     }
 }
 
 TEST(MovePlan, RequestsOnlyAsManyLargeMessagesAsFitTheByteLimit)
 {
-    world const w{{.limits = {.count = 30},
-                   .traits = {.is_topic = true},
+    world const w{{.limits = {.doubles = false, .count = 30},
                    .sizes = std::vector<std::size_t>(30, 10 << 20),
                    .refused = 1,
                    .target_delay = 5s}};
@@ -466,7 +493,7 @@ TEST(MovePlan, FailsIfTheSourceNeverAnswers)
 TEST(MovePlan, AnInterruptedFollowSucceedsUnlessAMessageInFlightFails)
 {
     move_plan plan{{.until_empty = false}, {}, {}};
-    auto const ticket = plan.on_delivery(1, 1, {});
+    auto const ticket = plan.on_delivery(1, 1, false, {});
     plan.on_interrupt();
     EXPECT_EQ(plan.verdict(), move_verdict::complete);
     plan.on_outcome(ticket, send_result::refused, {}, [] { return true; });

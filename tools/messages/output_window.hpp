@@ -1,4 +1,4 @@
-// How many messages may be on their way from the broker to the output of `recv` or `move`.
+// How many messages may be on their way from the broker to the output.
 #pragma once
 
 #include <algorithm>

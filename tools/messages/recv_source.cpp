@@ -20,23 +20,13 @@ namespace {
 constexpr auto held_by_cut_link =
     "the broker may still hold messages for the lost connection; run the command again";
 
-bool names_topic(recv_settings const& s, recv_source::link const& to,
-                 client::receiver const& opened)
-{
-    if (profile_of(to.connection.remote()).is_qualified_queue(to.address))
-        return false;
-    auto const granted = opened.remote().source;
-    return is_topic(to.address, s.peer.capabilities) || is_topic({}, granted.capabilities)
-           || granted.distribution_mode == "copy";
-}
-
 }  // namespace
 
 recv_source::recv_source(recv_settings const& s, link to, client::receiver const& opened)
     : s_{s},
       to_{std::move(to)},
       broker_{to_.connection.remote()},
-      is_named_topic_{names_topic(s, to_, opened)},
+      is_named_topic_{reads_topic(to_.connection, to_.address, s.peer.capabilities, opened)},
       outages_{to_.connection},
       end_{hold_time_of(broker_)},
       inspector_{inspected()}

@@ -78,6 +78,16 @@ bool is_topic(std::string const& address, std::vector<std::string> const& capabi
     return address.starts_with("topic://") || std::ranges::count(capabilities, "topic") != 0;
 }
 
+bool reads_topic(client::connection const& on, std::string const& address,
+                 std::vector<std::string> const& capabilities, client::receiver const& opened)
+{
+    if (profile_of(on.remote()).is_qualified_queue(address))
+        return false;
+    auto const granted = opened.remote().source;
+    return is_topic(address, capabilities) || is_topic({}, granted.capabilities)
+           || granted.distribution_mode == "copy";
+}
+
 /// Dead-lettering changes the annotations. A message of a higher priority must not pass for an
 /// equal one that it has overtaken.
 std::uint64_t listing_fingerprint(bytes_view encoded_message)

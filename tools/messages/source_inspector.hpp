@@ -17,6 +17,10 @@ namespace sluice::tools {
 
 bool is_topic(std::string const& address, std::vector<std::string> const& capabilities);
 
+/// Whether the address, the requested capabilities or the broker's attach say so.
+bool reads_topic(client::connection const& on, std::string const& address,
+                 std::vector<std::string> const& capabilities, client::receiver const& opened);
+
 /// Identifies a message in a source_listing.
 std::uint64_t listing_fingerprint(bytes_view encoded_message);
 

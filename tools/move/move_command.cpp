@@ -72,8 +72,9 @@ void add_move(CLI::App& program, action& chosen)
                  "after a lost connection, reconnect to either broker without a time limit");
     add_wait_flag(app, s->waits_for_broker);
     app.add_option("--window", s->limits.window,
-                   "maximum number of messages in flight, reached by doubling from one; receiving "
-                   "also pauses at 32 MiB")
+                   "maximum number of messages in flight; receiving also pauses at 32 MiB. Without "
+                   "this option, the window for a queue doubles from one")
+        ->each([s](std::string const&) { s->limits.doubles = false; })
         ->check(CLI::Range(1, 1'000'000))
         ->capture_default_str();
     app.add_option("--capability", s->capabilities,

@@ -3,6 +3,7 @@
 
 #include "client/driver/receiving/give_back.hpp"
 #include "client/state/returned_messages.hpp"
+#include "codec/lenient_decoding.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/plain_text.hpp"
 
@@ -13,6 +14,19 @@
 #include <utility>
 
 namespace sluice::tools {
+namespace {
+
+bool is_redelivery(bytes_view encoded_message, client::connection const& from)
+{
+    message_view sections;
+    if (decode_leniently(encoded_message, sections))
+        return false;
+    auto const seen = client::detail::identity_of(encoded_message, sections,
+                                                  client::detail::profile_of(from.remote()), false);
+    return seen.redelivered.value_or(seen.came_before);
+}
+
+}  // namespace
 
 move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
                              source_inspector inspector, move_target& to, move_limits limits)
@@ -166,7 +180,8 @@ void move_pipeline::take(client::delivery d)
     }
     if (plan_.loops().is_active())
         plan_.loops().on_taken(listing_fingerprint(d.body()));
-    auto const ticket = plan_.on_delivery(d.body().size(), fingerprint, clock::now());
+    auto const came_before = plan_.seeks_redelivery() && is_redelivery(d.body(), from_.connection);
+    auto const ticket = plan_.on_delivery(d.body().size(), fingerprint, came_before, clock::now());
     to_.send({std::move(d), ticket});
 }
 

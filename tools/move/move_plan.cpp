@@ -111,9 +111,10 @@ std::uint64_t move_plan::room_for_old() const noexcept
 /// reason, the target has to earn its window.
 std::uint32_t move_plan::renew_credit() noexcept
 {
+    auto const stored = totals_.moved + totals_.in_both;
     std::uint64_t window = limits_.window;
-    if (earned_.size() < output_window::size_max)
-        window = std::min(window, earned_.size());
+    if (limits_.doubles || stored == 0)
+        window = std::min(window, 1 + stored + skipped_);
     auto const room = window - std::min<std::uint64_t>(window, in_flight_);
     auto const fitting = (bytes_max - bytes_) / (expected_size_ + 1) + (in_flight_ == 0 ? 1 : 0);
     return prefetch_.renew(
@@ -146,7 +147,7 @@ void move_plan::on_traffic(time_point now)
 }
 
 move_plan::ticket move_plan::on_delivery(std::size_t size, std::uint64_t fingerprint,
-                                         time_point now)
+                                         bool is_redelivery, time_point now)
 {
     on_traffic(now);
     prefetch_.on_arrival();
@@ -159,7 +160,7 @@ move_plan::ticket move_plan::on_delivery(std::size_t size, std::uint64_t fingerp
         auto const seen = redeliveries_.on_delivery(fingerprint);
         if (seen == redelivery_watch::verdict::unsure)
             count_is_unsure_ = true;
-        else
+        else if (is_redelivery)  // The queue may also have a twin of the marker.
             markers_.erase(fingerprint);
         if (seen == redelivery_watch::verdict::repeated) {
             --totals_.moved;
@@ -174,15 +175,12 @@ void move_plan::record(ticket const& message, send_result result, bool accepted,
     --in_flight_;
     bytes_ -= message.size;
     progress_ = now;
-    if (result == send_result::refused || result == send_result::unknown) {
+    if (result == send_result::expired)
+        return skip(message);
+    if (result != send_result::stored) {
         ++(result == send_result::refused ? totals_.returned : totals_.unknown);
         return on_failure();
     }
-    earned_.on_confirmed(1, now);
-    if (result == send_result::expired)
-        return skip(message);
-    if (source_.keeps_messages || source_.is_topic)
-        earned_.open_fully();
     ++(accepted ? totals_.moved : totals_.in_both);
     if (accepted && source_.reconnects)
         redeliveries_.on_done(message.fingerprint, message.number <= taken_before_loss_);

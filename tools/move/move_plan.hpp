@@ -2,7 +2,6 @@
 #pragma once
 
 #include "tools/common/source_report.hpp"
-#include "tools/messages/output_window.hpp"
 #include "tools/move/loop_guard.hpp"
 #include "tools/move/redelivery_watch.hpp"
 #include "tools/move/route_check.hpp"
@@ -18,7 +17,8 @@ namespace sluice::tools {
 
 /// What the user asked for.
 struct move_limits {
-    std::uint32_t window = 2000;           ///< messages requested or in flight
+    std::uint32_t window = 2000;  ///< messages requested or in flight
+    bool doubles = true;  ///< the window grows from 1; otherwise the first stored message opens it
     std::optional<std::uint64_t> count{};  ///< unset: no limit
     bool until_empty = true;
     std::optional<std::chrono::milliseconds> timeout{};  ///< without a moved message
@@ -30,8 +30,7 @@ struct source_traits {
     bool has_target_name = false;
     /// The target may be this queue on another node, so a message that is back has not moved.
     bool may_route_back = false;
-    bool keeps_messages = false;  ///< it is browsed, or is a stream
-    bool is_topic = false;
+    bool keeps_messages = false;     ///< it is browsed, or is a stream
     bool limits_deliveries = false;  ///< by default, it deletes a message that returns too often
     bool is_filtered = false;
     bool drains_early = false;  ///< it can answer a drain while it has messages
@@ -84,8 +83,8 @@ enum class move_verdict : std::uint8_t {
 ///  6. Where the source limits deliveries, each run brings the expired messages closer to deletion.
 ///     A run that leaves one is not `complete`. It requests no more once the old ones exceed the
 ///     moved ones by more than old_max, unless only a signal ends it: a restart would return them.
-///  7. A queue counts each message that a failing run returns. So a run takes at most one more than
-///     twice the number that were stored or had expired.
+///  7. A queue may count each message that a failing run returns. So a run whose window doubles
+///     takes at most one more than twice the number that were stored or had expired.
 class move_plan {
 public:
     using time_point = std::chrono::steady_clock::time_point;
@@ -119,7 +118,10 @@ public:
     loop_guard const& loops() const noexcept { return loops_; }
 
     /// @param fingerprint a hash of the content; needed only if the source reconnects
-    ticket on_delivery(std::size_t size, std::uint64_t fingerprint, time_point now);
+    /// @param is_redelivery the broker says so; needed only while seeks_redelivery()
+    ticket on_delivery(std::size_t size, std::uint64_t fingerprint, bool is_redelivery,
+                       time_point now);
+    bool seeks_redelivery() const noexcept { return !markers_.empty(); }
     /// @param accept accepts the message at the source, and returns whether its link still exists
     template <class Accept>
     void on_outcome(ticket const& message, send_result result, time_point now, Accept accept)
@@ -188,7 +190,6 @@ private:
     std::size_t expected_size_ = 0;  // of the next messages
     time_point progress_;            // for the timeout
     client::detail::owned_prefetch prefetch_;
-    output_window earned_;
     /// Traffic or a loss makes it `unknown`, so that no older answer counts.
     enum class emptiness : std::uint8_t { unknown, asked, confirmed };
     emptiness empty_ = emptiness::unknown;

@@ -329,7 +329,19 @@ private:
         if (may_cross_cluster() && (s_.limits.count || !s_.limits.until_empty))
             note("warning: if both brokers are in one cluster, the target routes the messages "
                  "back; with --count, --follow or --timeout the command cannot detect that");
-        pipeline_.emplace(here_, open_source(), inspector(), *writer_, s_.limits);
+        auto from = open_source();
+        auto limits = s_.limits;
+        limits.doubles = limits.doubles && may_count_returns(from.traits);
+        pipeline_.emplace(here_, std::move(from), inspector(), *writer_, limits);
+    }
+
+    /// Other sources get their credit at once, because they may drop what waits for it.
+    bool may_count_returns(source_traits const& traits) const
+    {
+        return !traits.keeps_messages
+               && (traits.limits_deliveries || !source_.profile.limits_deliveries_by_default)
+               && !reads_topic(source_.connection, source_.address, source_.capabilities,
+                               receiver_);
     }
 
     /// The capability `topic` is the user's word that messages may be dropped.
@@ -400,7 +412,6 @@ private:
                              .has_target_name = may_be_one_queue(),
                              .may_route_back = may_cross_cluster(),
                              .keeps_messages = chosen.browse || chosen.offset || chosen.sql,
-                             .is_topic = source_.is_topic(),
                              .is_filtered = !chosen.selector.empty(),
                              .drains_early = profile.answers_drain_early,
                              .reconnects = s_.source.reconnect,
