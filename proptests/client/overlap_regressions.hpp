@@ -1096,6 +1096,12 @@ task 1: from a known queue, to its source, prefetch 3
     pause, 2
     open the receiver
 )steps", 2853412356},
+regression{"CreditThatIsAddedDuringACheckRestoresNoUsedPrefetch", R"steps(
+task 0: from a plain name, without an address, prefetch 3
+    open the receiver
+    receive, unless empty
+    add credit
+)steps", 3839665975},
 };
 // clang-format on
 

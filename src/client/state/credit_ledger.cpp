@@ -107,8 +107,6 @@ bool credit_ledger::on_drain(drain_purpose purpose, link_counts link) noexcept
     if (drain_ != drain_purpose::check) {
         is_off_ = target() > 0;
         size_ = target();  // It ramps no further.
-    } else if (renewed > 0) {
-        owed_ = {credit_order::kind::window, renewed};
     } else if (!total_) {
         auto const open = std::uint64_t{link.credit} + link.partial;
         granted_ = arrived_ + open - (lent_at_ == arrived_ && open > 0 ? 1 : 0);
@@ -119,8 +117,10 @@ bool credit_ledger::on_drain(drain_purpose purpose, link_counts link) noexcept
 /// A check sets the credit anew, so that a late answer to it takes none.
 credit_order credit_ledger::on_drain_end(link_counts link, bool is_answered) noexcept
 {
-    if (std::exchange(drain_, std::nullopt) == drain_purpose::check && !total_ && target() == 0
-        && unused(link.partial) > 0) {
+    auto const was_check = std::exchange(drain_, std::nullopt) == drain_purpose::check;
+    if (was_check && window() > 0) {
+        owed_ = {credit_order::kind::window, window()};
+    } else if (was_check && !total_ && target() == 0 && unused(link.partial) > 0) {
         owed_ = credit_order{credit_order::kind::set, unused(link.partial)}.then(owed_);
         lent_at_.reset();
     }
@@ -147,7 +147,7 @@ credit_order credit_ledger::on_handed_out() noexcept
     if (!is_ramping() || is_backlogged_)
         return {};
     size_.on_taken();
-    return owe({credit_order::kind::window, target()});
+    return drain_ ? credit_order{} : owe({credit_order::kind::window, target()});
 }
 
 credit_order credit_ledger::on_discarded(std::uint32_t count, bool is_link_over) noexcept
