@@ -65,8 +65,9 @@ void add_output_options(CLI::App& app, recv_arguments& s)
 {
     auto const group = "Output";
         app.add_option("--format", s.format_name,
-                       "text: one body per line (default); json: one message per line, for 'send "
-                       "--input json'; raw: the bytes of the bodies; none: only count")
+                       "text: one body per line, binary in hexadecimal (default); json: one "
+                       "message per line, for 'send --input json'; raw: the bytes of the bodies; "
+                       "none: only count")
             ->check(CLI::IsMember(format_names))
             ->group(group);
         app.add_option("--output-file", s.files.pattern,

@@ -73,7 +73,7 @@ void add_move(CLI::App& program, action& chosen)
     add_wait_flag(app, s->waits_for_broker);
     app.add_option("--window", s->limits.window,
                    "maximum number of messages in flight; receiving also pauses at 32 MiB. Without "
-                   "this option, the window for a queue doubles from one")
+                   "this option, the window doubles from one if the queue may count returns")
         ->each([s](std::string const&) { s->limits.doubles = false; })
         ->check(CLI::Range(1, 1'000'000))
         ->capture_default_str();
