@@ -1065,7 +1065,7 @@ class Embedded(Shell):
         self.addCleanup(node.kill)
         self.sh("sluice send $Q -", stdin=(b"x" * 100_000 + b"\n") * 80)
         for name in targets:
-            self.sh(f"sluice move $Q 127.0.0.1:{node.port}/{name}", 1, "is full")
+            self.sh(f"sluice move $Q 127.0.0.1:{node.port}/{name} --window 2000", 1, "is full")
         *left, _summary = map(json.loads, self.sh("sluice recv $Q --drain --json").splitlines())
         self.assertEqual([message["header"]["delivery_count"] for message in left], [0] * 30)
 
