@@ -7,6 +7,7 @@
 #include "tools/common/queue_lookup.hpp"
 #include "tools/common/terminal.hpp"
 
+#include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
 #include <fmt/format.h>
