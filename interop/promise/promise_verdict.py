@@ -92,7 +92,8 @@ def dead_letters_max(case: Case, with_blanks: int) -> int:
         return 0
     allowed = with_blanks + with_blanks // 4 + 10
     if case.is_stale and case.way == 'sluice-move':  # It holds expired messages until it ends.
-        allowed = max(allowed, EXPIRED_HELD if case.broker == 'rabbitmq4' else case.count)
+        stops_early = case.broker == 'rabbitmq4' and not case.reconnect  # Reconnecting cases have --follow.
+        allowed = max(allowed, EXPIRED_HELD if stops_early else case.count)
     if case.way == 'consume' and case.groups != 'none':
         allowed += (LOOKAHEAD + 1) * case.concurrency  # Each worker also has the message that it runs or asks for.
         allowed += BEHIND_FAILED_GROUPS if case.failure in ('outage', 'poison') else 0
