@@ -1,8 +1,12 @@
 // The credit of drains with an adaptive prefetch, on an old RabbitMQ, and across a reconnect.
+#include "support/held_thread.hpp"
 #include "support/scripted_broker.hpp"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <gtest/gtest.h>
+
+#include <chrono>
+#include <future>
 
 namespace sluice::test::drain_credit_test {
 namespace {
@@ -58,6 +62,51 @@ TEST(DrainOnOldRabbitMq, IsRefusedDuringAnOutageToo)
     scripted_broker broker{scripted_broker::old_rabbitmq, with_credit(5), recovering()};
     broker.cut();
     EXPECT_EQ(error_of(broker.from.async_drain(use_future)), error::invalid_state);
+}
+
+/// Leaves a check running, whose answer the broker has not sent yet.
+void leave_check_running(scripted_broker& broker)
+{
+    asio::cancellation_signal stop;
+    auto receiving = broker.from.async_receive_unless_empty(
+        asio::bind_cancellation_slot(stop.slot(), use_future));
+    broker.seen_until("drain");
+    stop.emit(asio::cancellation_type::all);
+    EXPECT_EQ(error_of(std::move(receiving)), error::operation_aborted);
+}
+
+TEST(DrainDuringACheckForAnEmptyQueue, FetchesWhatHasArrivedSinceTheChecksAnswer)
+{
+    for (auto const& options :
+         {with_credit(5), with_credit(0), client::receiver_options{.adaptive_prefetch = true}}) {
+        scripted_broker broker{standard, options};
+        leave_check_running(broker);
+        if (options.credit_window == 0u)
+            broker.from.add_credit(3);
+        auto draining = broker.from.async_drain(use_future);
+        // The client has taken the call, and the broker has read nothing since the check.
+        all_at_once(broker.container, [] {});
+        broker.answer_drain();
+        ASSERT_GT(broker.credit(), 0u);
+        broker.deliver(data_message("job"));
+        while (draining.wait_for(std::chrono::seconds{0}) != std::future_status::ready) {
+            broker.answer_drain();
+            broker.synchronise();
+        }
+        EXPECT_EQ(error_of(std::move(draining)), error_code{});
+        EXPECT_TRUE(broker.from.try_receive());
+    }
+}
+
+TEST(DrainDuringACheckForAnEmptyQueue, KeepsNoLentCreditAcrossAReconnect)
+{
+    scripted_broker broker{standard, with_credit(0), recovering()};
+    leave_check_running(broker);
+    auto const draining = broker.from.async_drain(use_future);
+    broker.seen();
+    broker.cut();
+    broker.come_back();
+    EXPECT_EQ(broker.credit(), 0u);
 }
 
 TEST(DrainDuringACheckForAnEmptyQueue, ContinuesAfterAReconnect)
