@@ -1102,6 +1102,15 @@ task 0: from a plain name, without an address, prefetch 3
     receive, unless empty
     add credit
 )steps", 3839665975},
+regression{"ADrainThatEndsACheckDelaysNoLaterOne", R"steps(
+task 0: own session for links, from a durable subscription, without an address, prefetch 0
+    open the receiver
+    receive, unless empty, not awaited
+    pause, 3
+    drain
+    (another client publishes)
+    receive, unless empty
+)steps", 773927263},
 };
 // clang-format on
 

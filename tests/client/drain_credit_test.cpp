@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <future>
+#include <thread>
 
 namespace sluice::test::drain_credit_test {
 namespace {
@@ -75,6 +76,22 @@ void leave_check_running(scripted_broker& broker)
     EXPECT_EQ(error_of(std::move(receiving)), error::operation_aborted);
 }
 
+void expect_drain_to_outlast_earlier_answer(scripted_broker& broker)
+{
+    auto draining = broker.from.async_drain(use_future);
+    // The client has taken the call, and the broker has read nothing since the earlier drain.
+    all_at_once(broker.container, [] {});
+    broker.answer_drain();
+    ASSERT_GT(broker.credit(), 0u);
+    broker.deliver(data_message("job"));
+    while (draining.wait_for(std::chrono::seconds{0}) != std::future_status::ready) {
+        broker.answer_drain();
+        broker.synchronise();
+    }
+    EXPECT_EQ(error_of(std::move(draining)), error_code{});
+    EXPECT_TRUE(broker.from.try_receive());
+}
+
 TEST(DrainDuringACheckForAnEmptyQueue, FetchesWhatHasArrivedSinceTheChecksAnswer)
 {
     for (auto const& options :
@@ -83,19 +100,27 @@ TEST(DrainDuringACheckForAnEmptyQueue, FetchesWhatHasArrivedSinceTheChecksAnswer
         leave_check_running(broker);
         if (options.credit_window == 0u)
             broker.from.add_credit(3);
-        auto draining = broker.from.async_drain(use_future);
-        // The client has taken the call, and the broker has read nothing since the check.
-        all_at_once(broker.container, [] {});
-        broker.answer_drain();
-        ASSERT_GT(broker.credit(), 0u);
-        broker.deliver(data_message("job"));
-        while (draining.wait_for(std::chrono::seconds{0}) != std::future_status::ready) {
-            broker.answer_drain();
-            broker.synchronise();
-        }
-        EXPECT_EQ(error_of(std::move(draining)), error_code{});
-        EXPECT_TRUE(broker.from.try_receive());
+        expect_drain_to_outlast_earlier_answer(broker);
     }
+}
+
+TEST(AdaptiveReceiver, DoesNotEndADrainByTheAnswerToItsOwn)
+{
+    scripted_broker broker{scripted_broker::broker_j, {.adaptive_prefetch = true}};
+    // The prefetch grows while the application waits for a distant broker.
+    for (int round = 0; broker.credit() < 32; ++round) {
+        ASSERT_LT(round, 100) << broker.credit();
+        auto first = broker.from.async_receive(use_future);
+        broker.await_credit();
+        std::this_thread::sleep_for(std::chrono::milliseconds{20});
+        auto const count = broker.credit();
+        broker.seen();  // The messages end a drain that a stall has caused.
+        for (auto i = count; i > 0; --i) broker.deliver(data_message("job"));
+        get(first).accept();
+        for (auto i = count; i > 1; --i) broker.from.receive(scripted_broker::patience).accept();
+    }
+    broker.seen_until("drain");  // An idle receiver gives its credit back.
+    expect_drain_to_outlast_earlier_answer(broker);
 }
 
 TEST(DrainDuringACheckForAnEmptyQueue, KeepsNoLentCreditAcrossAReconnect)

@@ -124,6 +124,11 @@ failure_ptr empty_watch::doubt(bool is_confirmed) const
 void empty_watch::on_lost()
 {
     was_lost_ = true;
+    restart();
+}
+
+void empty_watch::restart()
+{
     echo_.reset();
     check_.reset();
     if (link_.awaits_empty())

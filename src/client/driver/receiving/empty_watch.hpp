@@ -29,6 +29,8 @@ public:
     /// The drain that it started is over.
     /// @param is_quiet nothing arrived meanwhile, and nothing kept the peer from sending
     void on_answer(bool answered, bool is_quiet);
+    /// The drain that it started was ended before its answer, so it has to ask anew.
+    void restart();
     void on_lost();
     void on_link_gone() noexcept;
 

@@ -233,7 +233,7 @@ void receiver_credit::begin_drain(drain_call c)
     if (link_.end().stop().is_confirmed())
         return link_.complete(std::move(c.reply), std::error_code{}, nullptr);
     if (c.purpose == drain_purpose::fetch)
-        abandon_check();
+        abandon_own_drain();
     if (adaptive_ && adaptive_->unsettled_max() != 0)  // The caller wants all that the peer has.
         apply(window | adaptive_->unsettled_max());
     if (c.purpose == drain_purpose::fetch && !link_.source().profile().refuses_drain) {
@@ -251,6 +251,22 @@ void receiver_credit::begin_drain(drain_call c)
     if (draining_.add(std::move(c), link_.timeout(), core().now())
         && ledger_.on_drain(purpose, counts()) && !link_.away())
         write_drain();
+}
+
+/// Ends a check, or a drain of the adaptive prefetch. The peer may have answered it already, so
+/// that answer cannot end a later drain. The credit is set anew, which keeps the answer from taking
+/// it.
+void receiver_credit::abandon_own_drain()
+{
+    auto const is_own = [](drain_call const& c) { return !c.reply; };
+    if (!ledger_.is_draining() || !draining_.pop_first(is_own) || !draining_.empty())
+        return;
+    engine()->stop_drain();
+    engine()->set_credit(adaptive_ && adaptive_->is_on() ? engine()->credit() : 0);
+    core().disarm(drain_silence_);
+    if (std::exchange(check_, std::nullopt))
+        link_.emptiness().restart();
+    end_drain(false);
 }
 
 void receiver_credit::write_drain()
@@ -385,20 +401,6 @@ void receiver_credit::begin_check()
     ledger_.on_drain(drain_purpose::check, counts());
     link_.mark_active();
     write_drain();
-}
-
-/// The peer may have answered the check already, so its answer cannot end a later drain. The credit
-/// is set anew, which keeps that answer from taking it.
-void receiver_credit::abandon_check()
-{
-    auto const is_check = [](drain_call const& c) { return c.purpose == drain_purpose::check; };
-    if (!check_ || !ledger_.is_draining() || !draining_.pop_first(is_check) || !draining_.empty())
-        return;
-    engine()->stop_drain();
-    engine()->set_credit(adaptive_ && adaptive_->is_on() ? engine()->credit() : 0);
-    core().disarm(drain_silence_);
-    check_->has_discarded = true;  // This is no silence of the peer.
-    end_drain(false);
 }
 
 // ---- loss and end

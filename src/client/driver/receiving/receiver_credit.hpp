@@ -134,7 +134,7 @@ private:
     void steer(std::uint64_t wanted);
     credit_ledger::link_counts counts() const noexcept;
     void begin_drain(drain_call c);
-    void abandon_check();
+    void abandon_own_drain();
     void request_growth();
     void write_drain();
     void end_drain(bool answered);
