@@ -83,6 +83,7 @@ void expect_drain_to_outlast_earlier_answer(scripted_broker& broker)
     all_at_once(broker.container, [] {});
     broker.answer_drain();
     ASSERT_GT(broker.credit(), 0u);
+    ASSERT_EQ(draining.wait_for(std::chrono::seconds{0}), std::future_status::timeout);
     broker.deliver(data_message("job"));
     while (draining.wait_for(std::chrono::seconds{0}) != std::future_status::ready) {
         broker.answer_drain();
