@@ -8,6 +8,7 @@
 #include "client/threads/prefetch.hpp"
 
 #include <sluice/client/options.hpp>
+#include <sluice/engine/receiver.hpp>
 
 namespace sluice::client::detail {
 
