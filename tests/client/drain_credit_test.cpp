@@ -51,6 +51,24 @@ TEST(AdaptiveReceiver, WithoutManualCreditRequestsOneMessageToEmptyTheQueue)
     EXPECT_EQ(broker.credit(), 0u);
 }
 
+TEST(AdaptiveReceiver, AsksForItsPrefetchInADrainThatBeginsDuringAnOutage)
+{
+    scripted_broker broker{standard, {.adaptive_prefetch = true}, recovering()};
+    broker.await_credit();
+    auto first = broker.from.async_drain(use_future);
+    broker.seen_until("drain");
+    broker.answer_drain();
+    EXPECT_EQ(error_of(std::move(first)), error_code{});
+    broker.cut();
+    auto second = broker.from.async_drain(use_future);
+    broker.come_back();
+    ASSERT_GT(broker.credit(), 0u);
+    broker.deliver(data_message("job"));
+    broker.answer_drain();
+    EXPECT_EQ(error_of(std::move(second)), error_code{});
+    EXPECT_TRUE(broker.from.try_receive());
+}
+
 TEST(DrainOnOldRabbitMq, SucceedsWithoutAFrameIfThereIsNoCredit)
 {
     scripted_broker broker{scripted_broker::old_rabbitmq, with_credit(0)};

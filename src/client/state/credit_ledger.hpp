@@ -104,7 +104,7 @@ public:
     void start_small() noexcept;
     /// Credit is steered until the next request. @param total 0: no limit @pre no target or credit
     void steer_within(std::uint64_t total) noexcept { total_ = total == 0 ? UINT64_MAX : total; }
-    /// @pre credit is steered, and is_flowing()
+    /// @pre credit is steered, and is_flowing() or the drain of a new link is yet to be written
     credit_order steer(std::uint64_t wanted, std::uint32_t credit) noexcept;
     credit_order on_request(credit_order order) noexcept;
     /// Turns on the target that a drain has turned off, unless a drain is running.

@@ -46,8 +46,11 @@ void receiver_credit::on_attached(std::uint32_t resumed, std::size_t unread)
         adaptive_->on_attached(
             prefetch_facts(options_.release_surplus, link_.source().profile(),
                            core().is_server() ? peer_profile{} : core().profile()));
-    if (!draining_.empty())
-        write_drain();
+    if (draining_.empty())
+        return;
+    if (ledger_.is_draining() && ledger_.is_drained())
+        steer_for_fetch();
+    write_drain();
 }
 
 void receiver_credit::publish() noexcept
@@ -174,6 +177,16 @@ void receiver_credit::steer(std::uint64_t wanted)
     write(order);
 }
 
+/// A drain without credit would succeed without asking the peer.
+void receiver_credit::steer_for_fetch()
+{
+    if (!adaptive_ || !adaptive_->is_on() || engine()->credit() != 0
+        || link_.unsettled().kept().is_at_limit())
+        return;
+    std::size_t const size = std::max(adaptive_->policy().controller().window(), 1U);
+    steer(size - std::min(size, link_.queued()));
+}
+
 bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
 {
     auto const flowing = ledger_.is_flowing() && link_.phase() == detail::phase::open && engine()
@@ -238,11 +251,8 @@ void receiver_credit::begin_drain(drain_call c)
         apply(window | adaptive_->unsettled_max());
     if (c.purpose == drain_purpose::fetch && !link_.source().profile().refuses_drain) {
         grant(ledger_.before_fetch());
-        if (adaptive_ && adaptive_->is_on() && ledger_.is_flowing() && !link_.away()
-            && engine()->credit() == 0 && !link_.unsettled().kept().is_at_limit()) {
-            std::size_t const size = std::max(adaptive_->policy().controller().window(), 1U);
-            steer(size - std::min(size, link_.queued()));
-        }
+        if (ledger_.is_flowing() && !link_.away())
+            steer_for_fetch();
     }
     if (adaptive_)
         adaptive_->on_drain();

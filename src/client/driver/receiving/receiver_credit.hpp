@@ -133,6 +133,7 @@ private:
     void grant(credit_order order);
     void write(credit_order order);
     void steer(std::uint64_t wanted);
+    void steer_for_fetch();
     credit_ledger::link_counts counts() const noexcept;
     void begin_drain(drain_call c);
     void abandon_own_drain();
