@@ -1,4 +1,4 @@
-// A stuck worker keeps only about its prefetch from a second one, however many messages it has
+// A stuck worker keeps at most twice its prefetch from a second one, however many messages it has
 // handled before. Runs under interop/with-broker.
 #include "support/eventually.hpp"
 
@@ -107,12 +107,13 @@ struct transacted_worker {
     dispatch::transacted_session transacted;
 };
 
-/// Even with renewals of half, the broker reserves up to half a prefetch too much at some moments.
-/// The message in work can also have left the prefetch already.
+/// Even with renewals of half, the broker reserves too much at some moments: up to one message less
+/// than a second prefetch, if a renewal overtakes an acceptance. The message in work can also have
+/// left the prefetch already.
 void expect_a_second_worker_to_get_the_rest(queue_of_jobs& jobs, std::uint32_t prefetch)
 {
     ASSERT_TRUE(jobs.feed_one_by_one()) << "prefetch " << prefetch;
-    auto const rest = burst - prefetch - prefetch / 2 - 1;
+    auto const rest = burst - 2 * prefetch;
     EXPECT_GE(jobs.share_of_a_second_worker(rest), rest) << "prefetch " << prefetch;
 }
 
