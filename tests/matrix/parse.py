@@ -37,7 +37,8 @@ def main() -> int:
     unit = '#include <bits/stdc++.h>\n' + ''.join(f'#include "{path}"\n' for path in sources)
     command = [*compiler(options.version), '-std=c++23', '-fsyntax-only', '-Wall', '-Wextra', '-Wpedantic',
                '-Wconversion', '-Werror', '-Wno-subobject-linkage', f'-I{ROOT}/include', f'-I{ROOT}/src',
-               f'-I{options.build}/generated']
+               f'-I{options.build}/generated',
+               f'-fmacro-prefix-map={ROOT}/=']  # so that ccache serves a clone in another folder
     file = options.build / f'whole_library_{options.version}.cpp'
     file.write_text(unit)
     launcher = ['ccache'] if shutil.which('ccache') else []
