@@ -101,6 +101,7 @@ is_usable() {
         libsasl2-modules)         compgen -G '/usr/lib*/sasl2/libplain.*' || compgen -G '/usr/lib/*/sasl2/libplain.*' ;;
         amqp-specs)               [ -d /usr/share/amqp ] ;;
         googletest)               [ -d /usr/src/googletest ] ;;
+        default-jre-headless)     has java ;;
         dpkg-dev)                 has dpkg-shlibdeps ;;
         golang-go)                is_at_least $go_min go version ;;
         maven)                    is_at_least $maven_min "${MVN:-mvn}" -B --version ;;

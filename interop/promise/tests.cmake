@@ -14,5 +14,3 @@ foreach(broker IN ITEMS broker-j artemis activemq rabbitmq rabbitmq4 sluice)
         ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>
         DEPENDS "interop.pairing.proton-python.start;interop.audit_client.python;interop.requests.build_jms")
 endforeach()
-# Twelve cases at once overload Derby, so that even Qpid JMS times out. BDB is the broker's stock store.
-set_property(TEST interop.soak.promise.broker-j APPEND PROPERTY ENVIRONMENT BROKER_J_STORE=BDB)
