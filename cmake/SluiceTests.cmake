@@ -8,10 +8,14 @@ include_guard(GLOBAL)
 # Qpid Proton-C, another implementation, is a judge in tests and the yardstick in benchmarks.
 find_package(Proton)
 
-# It comes with the usual linker, and takes a fraction of its time, but twice as long with ASan.
+# gold comes with the usual linker and takes a fraction of its time. With ASan it takes twice as long, so lld links there.
 include(CheckLinkerFlag)
-if(NOT "${CMAKE_CXX_FLAGS} ${CMAKE_EXE_LINKER_FLAGS}" MATCHES "-fuse-ld|-fsanitize=address" AND NOT CMAKE_LINKER_TYPE AND NOT WIN32)
-    check_linker_flag(CXX -fuse-ld=gold SLUICE_HAS_GOLD)
+if(NOT "${CMAKE_CXX_FLAGS} ${CMAKE_EXE_LINKER_FLAGS}" MATCHES "-fuse-ld" AND NOT CMAKE_LINKER_TYPE AND NOT WIN32)
+    if(NOT "${CMAKE_CXX_FLAGS} ${CMAKE_EXE_LINKER_FLAGS}" MATCHES "-fsanitize=address")
+        check_linker_flag(CXX -fuse-ld=gold SLUICE_HAS_GOLD)
+    elseif(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+        check_linker_flag(CXX -fuse-ld=lld SLUICE_HAS_LLD)
+    endif()
 endif()
 
 # The compiler of the tests that compile. They have just installed their headers, which ccache would take for unfinished.
@@ -70,7 +74,8 @@ function(sluice_add_program target)
     if(target MATCHES "^(sluice|interop)_")
         target_link_libraries(${target} PRIVATE sluice_harder_defaults)
     endif()
-    target_link_options(${target} PRIVATE $<$<BOOL:${SLUICE_HAS_GOLD}>:-fuse-ld=gold>)
+    target_link_options(${target} PRIVATE
+        $<$<BOOL:${SLUICE_HAS_GOLD}>:-fuse-ld=gold> $<$<BOOL:${SLUICE_HAS_LLD}>:-fuse-ld=lld>)
     sluice_set_warnings(${target})
 endfunction()
 
@@ -266,6 +271,15 @@ foreach(layer IN LISTS tested_layers)
     set(labels unit)
     if(layer IN_LIST threaded_layers)
         set(labels unit-threaded)
+    endif()
+    # Under a sanitizer, starting the program takes longer than most tests, so each suite shares a process.
+    if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=" AND CMAKE_BUILD_TYPE STREQUAL "Debug" AND CMAKE_HOST_UNIX)
+        file(GENERATE OUTPUT ${target}_suites.cmake CONTENT "
+include([[${PROJECT_SOURCE_DIR}/cmake/SluiceSuites.cmake]])
+sluice_add_suites([[$<TARGET_FILE:${target}>]] ${layer}.
+    WORKING_DIRECTORY [[${PROJECT_SOURCE_DIR}]] LABELS ${labels} TIMEOUT 600)\n")
+        set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${PROJECT_BINARY_DIR}/${target}_suites.cmake)
+        continue()
     endif()
     # Found before the run and not after the link: a test program that cannot start fails its tests,
     # not the build of all others. Tests run in the source folder, so that one which holds a file of

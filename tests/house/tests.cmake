@@ -18,6 +18,16 @@ set_tests_properties(house.matrix_table house.tidy house.tidy_finds_each_breach 
     house.mutants_apply house.mutants_say_when_they_do_not
     PROPERTIES LABELS house TIMEOUT 180)
 
+if(tested_layers AND UNIX AND NOT CMAKE_CROSSCOMPILING AND NOT CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
+    add_executable(suite_samples ${house}/suite_samples.cpp)
+    target_link_libraries(suite_samples PRIVATE GTest::gtest_main)
+    target_compile_options(suite_samples PRIVATE -O0)
+    sluice_set_warnings(suite_samples)
+    add_test(NAME house.suites COMMAND Python3::Interpreter -B ${house}/suites_test.py
+        ${CMAKE_CTEST_COMMAND} $<TARGET_FILE:suite_samples>)
+    set_tests_properties(house.suites PROPERTIES LABELS house TIMEOUT 60)
+endif()
+
 add_test(NAME house.system_packages
     COMMAND Python3::Interpreter -B -m unittest packages_test WORKING_DIRECTORY ${house})
 set_tests_properties(house.system_packages PROPERTIES LABELS house TIMEOUT 60)
