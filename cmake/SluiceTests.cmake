@@ -95,16 +95,22 @@ function(sluice_compile_quickly target)
     if(SLUICE_REACH STREQUAL "client" AND NOT "client" IN_LIST linked_first)
         list(APPEND linked_first client)  # A test's own copy of an inline function counts nothing.
     endif()
+    list(REMOVE_DUPLICATES linked_first)
     foreach(layer IN LISTS linked_first)
         target_link_options(${target} PRIVATE
             "SHELL:-Wl,--whole-archive $<TARGET_FILE:sluice_${layer}> -Wl,--no-whole-archive")
     endforeach()
 endfunction()
 
-# With a sanitizer's instrumentation, optimising Asio takes a minute a layer and saves the tests seconds.
+# With a sanitizer's instrumentation, optimising Asio takes a minute a layer and saves the tests seconds. The client is
+# the exception under ASan, where the simulations and the endurance tests spend minutes in it.
+set(optimised_client "")
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=" AND CMAKE_BUILD_TYPE STREQUAL "Debug")
+    if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=address")
+        set(optimised_client client)
+    endif()
     foreach(name IN ITEMS net client channel redis test tools command rabbitmq azure relay)
-        if(TARGET sluice_${name})
+        if(TARGET sluice_${name} AND NOT name IN_LIST optimised_client)
             target_compile_options(sluice_${name} PRIVATE -O0)
         endif()
     endforeach()
@@ -266,7 +272,7 @@ foreach(layer IN LISTS tested_layers)
     elseif(layer MATCHES "^(codec|engine|audit|net)$")
         sluice_compile_quickly(${target} codec ${layer})
     else()
-        sluice_compile_quickly(${target} codec engine audit ${layer})
+        sluice_compile_quickly(${target} codec engine audit ${optimised_client} ${layer})
     endif()
     set(labels unit)
     if(layer IN_LIST threaded_layers)
@@ -277,7 +283,7 @@ foreach(layer IN LISTS tested_layers)
         file(GENERATE OUTPUT ${target}_suites.cmake CONTENT "
 include([[${PROJECT_SOURCE_DIR}/cmake/SluiceSuites.cmake]])
 sluice_add_suites([[$<TARGET_FILE:${target}>]] ${layer}.
-    WORKING_DIRECTORY [[${PROJECT_SOURCE_DIR}]] LABELS ${labels} TIMEOUT 600)\n")
+    WORKING_DIRECTORY [[${PROJECT_SOURCE_DIR}]] LABELS ${labels} TIMEOUT 1200)\n")
         set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${PROJECT_BINARY_DIR}/${target}_suites.cmake)
         continue()
     endif()
@@ -293,8 +299,9 @@ sluice_add_suites([[$<TARGET_FILE:${target}>]] ${layer}.
         PROPERTIES LABELS ${labels} TIMEOUT ${unit_timeout})
 endforeach()
 
-# An exhaustive search over a model.
-set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_test.cpp
+# These spend their time in a model.
+set_source_files_properties(
+    ${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_test.cpp ${PROJECT_SOURCE_DIR}/tests/dispatch/outages_test.cpp
     PROPERTIES COMPILE_OPTIONS -O1 SKIP_PRECOMPILE_HEADERS ON)
 
 # ---- property tests: proptests/**.cpp -----------------------------------------------------------
@@ -336,6 +343,9 @@ if(SLUICE_PROPTESTS AND layers)
         # The engine's properties have their whole counts in ./dev test too.
         if(CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT "engine" IN_LIST SLUICE_PROPTEST_FOLDER)
             string(REGEX MATCH node node "${libraries}")
+            if(node)
+                list(PREPEND node ${optimised_client})
+            endif()
             sluice_compile_quickly(sluice_proptests codec engine audit ${node})
         else()
             target_compile_options(sluice_proptests PRIVATE -O1)
