@@ -10,6 +10,7 @@
 
 #include <chrono>
 #include <string>
+#include <thread>
 
 namespace sluice::test::broker_mistakes_test {
 namespace {
@@ -334,6 +335,27 @@ TEST(PeerThatIgnoresADrain, IsAskedAgain)
                        .link_credit = 0u,
                        .drain = true});
     EXPECT_TRUE(get(draining).value);
+}
+
+/// It would reserve as many messages again, and keep them from other receivers after the drain.
+TEST(PeerThatTakesARepeatedDrainForARenewal, IsAskedOnceEvenIfItAnswersLate)
+{
+    product_rig rig{"ActiveMQ"};
+    auto const from = rig.receiver();
+    auto draining = in_background([&] { from.drain(); });
+    while (!rig.peer.skip_to<flow>()->drain) {}
+    std::this_thread::sleep_for(800ms);
+    rig.peer.send(flow{.incoming_window = 2048,
+                       .outgoing_window = 2048,
+                       .handle = handle{0},
+                       .delivery_count = sequence_number{100},
+                       .link_credit = 0u,
+                       .drain = true});
+    EXPECT_TRUE(get(draining).value);
+    from.add_credit(7);
+    auto const next = rig.peer.skip_to<flow>();
+    EXPECT_FALSE(next->drain);
+    EXPECT_EQ(next->link_credit, 7u);
 }
 
 TEST(PeerThatAnswersADrainAfterItsSessionEnded, KeepsItsConnection)

@@ -279,10 +279,12 @@ void receiver_credit::abandon_own_drain()
     end_drain(false);
 }
 
+/// ActiveMQ Classic would take a repeat for a renewal, and keep that credit after its answer.
 void receiver_credit::write_drain()
 {
     engine()->drain();
-    core().arm(drain_silence_, drain_silence_max);
+    if (!core().profile().miscounts_small_renewals)
+        core().arm(drain_silence_, drain_silence_max);
 }
 
 /// Artemis ignores a drain that closely follows its answer to the previous one.
