@@ -534,9 +534,10 @@ inline constexpr row table[] = {
                      "#proton-j-ends-a-drain-in-the-middle-of-a-message). It "
                      "also leaves a drain unanswered if its messages have used all the credit. "
                      "Artemis 2.57 does so too if two drains come close together.",
-        .remedy = "Repeats the drain until one brings no message. On Artemis, it also repeats an "
-                  "unanswered drain every 500 ms. On both brokers, a drain uses all the credit "
-                  "already granted, even if you have just lowered it.",
+        .remedy = "Repeats the drain until one brings no message, and ends it without an answer if "
+                  "its credit is used. On Artemis, it repeats an unanswered drain every 500 ms. On "
+                  "both brokers, a drain uses all the credit already granted, even if you have "
+                  "just lowered it.",
         .broker = "artemis",
         .test = "ProtonJFlow.ADrainThroughASmallWindowBringsTheWholeMessage",
     },
@@ -574,10 +575,12 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(miscounts_small_renewals),
         .peers = classic,
         .behaviour = "If credit is renewed in steps of less than half of the prefetch, it reserves "
-                     "more and more messages for the link, which other workers then cannot get. "
-                     "A drain that is repeated before its answer has the same effect.",
+                     "more and more messages for the link, which other workers then cannot get. It "
+                     "can also take a drain for a renewal while the previous one is unanswered, "
+                     "and keep that credit after its answer.",
         .remedy = "A dispatcher renews less than half only if no credit is left. The client does "
-                  "not repeat an unanswered drain.",
+                  "not repeat a drain whose answer is late, but your own further `drain()` can "
+                  "still cause the reservation.",
         .broker = "activemq",
         .test = "ActiveMqClassicWorkers.ATransactedListenerKeepsOnlyItsPrefetch",
     },
