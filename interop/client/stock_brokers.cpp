@@ -7,10 +7,14 @@
 #include <sluice/client/responder.hpp>
 #include <sluice/client/source_filters.hpp>
 
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <cstdlib>
+#include <format>
+#include <random>
 
 namespace sluice::test::stock_brokers {
 namespace {
@@ -20,13 +24,14 @@ using client::queue_address;
 using testing::HasSubstr;
 
 // NOLINTBEGIN(concurrency-mt-unsafe): nothing changes the environment
-std::string broker_url()
+std::string broker_host(char const* port_variable = "BROKER_PORT")
 {
-    auto const* const port = std::getenv("BROKER_PORT");
+    auto const* const port = std::getenv(port_variable);
     if (!port)
         throw std::runtime_error{"run this under interop/with-broker"};
-    return std::string{"amqp://guest:guest@127.0.0.1:"} + port;
+    return std::format("127.0.0.1:{}", port);
 }
+std::string broker_url() { return "amqp://guest:guest@" + broker_host(); }
 bool succeeds(std::string const& command) { return std::system(command.c_str()) == 0; }
 // NOLINTEND(concurrency-mt-unsafe)
 
@@ -209,6 +214,177 @@ TEST_F(BrokerJ, ItsDetachIsNamedAndNotTheEndThatFollows)
         EXPECT_THAT(get(in_background([&] { to.send("x"); })).what,
                     HasSubstr("Non-durable message store"));
     }
+}
+
+/// The first steps of a new user, and the usual mistakes, whose errors must say what and where.
+struct BrokerJBasics : testing::Test {
+    static std::string fresh_address()
+    {
+        return std::format("test.{:08x}{:08x}", std::random_device{}(), std::random_device{}());
+    }
+    /// Expects `call` to fail with `code`, or with any if that is `none`. @returns the error's text
+    static std::string failure_of(error code, auto call)
+    {
+        try {
+            call();
+        } catch (boost::system::system_error const& e) {
+            EXPECT_TRUE(code == error::none || e.code() == make_error_code(code)) << e.what();
+            return e.what();
+        }
+        ADD_FAILURE() << "the call did not fail";
+        return {};
+    }
+    std::string refusal_of(error code, std::string const& url)
+    {
+        return failure_of(code, [&] { container.connect(url); });
+    }
+    static void expect_silence(client::receiver const& from)
+    {
+        failure_of(error::timed_out, [&] { std::ignore = from.receive(300ms); });
+    }
+    static client::delivery expect_next(client::receiver const& from, std::string const& body)
+    {
+        auto d = from.receive(10s);
+        EXPECT_EQ(d.message().body_text(), body);
+        return d;
+    }
+    static void expect_round_trip(client::session const& on)
+    {
+        auto const queue = fresh_address();
+        auto const to = on.open_sender(queue);
+        auto const from = on.open_receiver(queue);
+        message m{"hello"};
+        m.header.durable = false;
+        m.properties.subject = "greeting";
+        m.properties.message_id = value{"id-1"};
+        m.application_properties["n"] = 5;
+        EXPECT_TRUE(to.send(m).accepted());
+        auto const d = from.receive(10s);
+        auto const got = d.message();
+        EXPECT_TRUE(got.body == m.body);
+        EXPECT_TRUE(got.properties == m.properties);
+        EXPECT_TRUE(got.application_properties == m.application_properties);
+        d.accept();
+        to.send("presettled", {.settled = true});
+        expect_next(from, "presettled").accept();
+        EXPECT_TRUE(to.try_send("tried").accepted());
+        expect_next(from, "tried").accept();
+        expect_silence(from);
+    }
+
+    std::string const address = fresh_address();
+    std::string const host = broker_host();
+    client::container container;
+    client::connection connection = container.connect(broker_url() + "?sasl=PLAIN");
+    client::session session = connection.begin();
+};
+
+TEST_F(BrokerJBasics, SendsAndReceivesAfterAPlainLogin)
+{
+    EXPECT_FALSE(connection.remote().container_id.empty());
+    expect_round_trip(session);
+    session.end();
+    connection.close();
+}
+
+TEST_F(BrokerJBasics, SendsAndReceivesOnThePortWithoutUsers)
+{
+    for (auto const* const query : {"?sasl=anonymous", "?sasl=none", ""}) {
+        SCOPED_TRACE(query);
+        auto const anonymous =
+            container.connect("amqp://" + broker_host("BROKER_ANONYMOUS_PORT") + query);
+        expect_round_trip(anonymous.begin());
+        anonymous.close();
+    }
+}
+
+TEST_F(BrokerJBasics, EachOutcomeTakesEffect)
+{
+    auto const to = session.open_sender(address);
+    auto const from = session.open_receiver(address);
+    to.send("x").or_throw();
+    expect_next(from, "x").release();
+    auto const released = expect_next(from, "x");
+    auto const count = released.message().header.delivery_count.value_or(0);
+    released.modify({.delivery_failed = true});
+    auto const modified = expect_next(from, "x");
+    EXPECT_EQ(modified.message().header.delivery_count.value_or(0), count + 1);
+    modified.reject({.condition = condition::not_allowed, .description = "by the test"});
+    failure_of(error::already_settled, [&] { modified.accept(); });
+    expect_next(from, "x").accept();  // The queue has no place for rejected messages.
+    expect_silence(from);
+    to.send("last").or_throw();
+    expect_next(from, "last").accept();
+}
+
+TEST_F(BrokerJBasics, ADroppedDeliveryComesBack)
+{
+    auto const to = session.open_sender(address);
+    auto const from = session.open_receiver(address);
+    to.send("dropped").or_throw();
+    expect_next(from, "dropped");
+    expect_next(from, "dropped").accept();
+}
+
+TEST_F(BrokerJBasics, ManualCreditIsExactAndADrainLeavesNone)
+{
+    auto const to = session.open_sender(address);
+    client::receiver_options manual;
+    manual.credit_window = 0;
+    auto const from = session.open_receiver(address, manual);
+    for (auto const* const body : {"1", "2", "3", "4", "5"}) to.send(body).or_throw();
+    expect_silence(from);
+    from.add_credit(2);
+    for (auto const* const body : {"1", "2"}) expect_next(from, body).accept();
+    expect_silence(from);
+    from.add_credit(10);
+    from.drain();
+    for (auto const* const body : {"3", "4", "5"}) expect_next(from, body).accept();
+    to.send("after the drain").or_throw();
+    expect_silence(from);
+    from.add_credit(1);
+    expect_next(from, "after the drain").accept();
+}
+
+TEST_F(BrokerJBasics, ARefusedLinkNamesItsAddressAndLeavesTheSessionUsable)
+{
+    auto const names_it = testing::AllOf(HasSubstr("amqp:not-found"), HasSubstr("nowhere"));
+    EXPECT_THAT(failure_of(error::link_refused, [&] { session.open_sender("nowhere"); }),
+                testing::AllOf(names_it, HasSubstr("check the address")));
+    EXPECT_THAT(failure_of(error::link_refused, [&] { session.open_receiver("nowhere"); }),
+                names_it);
+    expect_round_trip(session);
+}
+
+TEST_F(BrokerJBasics, AFailedLoginNamesTheHostAndTheMechanismsButNoPassword)
+{
+    EXPECT_THAT(refusal_of(error::sasl_auth_failed, "amqp://guest:hunter2@" + host),
+                testing::AllOf(HasSubstr("SCRAM-SHA-256"), HasSubstr(host),
+                               testing::Not(HasSubstr("hunter2"))));
+    EXPECT_THAT(refusal_of(error::sasl_no_common_mechanism, "amqp://" + host),
+                testing::AllOf(HasSubstr("ANONYMOUS"), HasSubstr("PLAIN"), HasSubstr(host)));
+    EXPECT_THAT(refusal_of(error::sasl_required, "amqp://" + host + "?sasl=none"), HasSubstr(host));
+}
+
+/// Before it closes, Broker-J opens with a max-frame-size of 0, which is an error of its own.
+TEST_F(BrokerJBasics, AnUnknownVirtualHostIsNamed)
+{
+    EXPECT_THAT(refusal_of(error::none, broker_url() + "?hostname=elsewhere"),
+                testing::AllOf(HasSubstr("amqp:not-found"), HasSubstr("elsewhere")));
+}
+
+TEST_F(BrokerJBasics, AClosedPortOrAnInvalidUrlIsExplained)
+{
+    namespace ip = boost::asio::ip;
+    boost::asio::io_context io;
+    ip::tcp::acceptor taken{io, ip::tcp::endpoint{ip::address_v4::loopback(), 0}};
+    auto const closed = std::format("127.0.0.1:{}", taken.local_endpoint().port());
+    taken.close();
+    EXPECT_THAT(refusal_of(error::connect_failed, "amqp://" + closed),
+                testing::AllOf(HasSubstr(closed), HasSubstr("check that a peer listens")));
+    EXPECT_THAT(refusal_of(error::invalid_url, "amqp://127.0.0.1:99999"),
+                testing::AllOf(HasSubstr("character 18"), HasSubstr("a port")));
+    EXPECT_THAT(refusal_of(error::invalid_url, "http://127.0.0.1"), HasSubstr("amqp://"));
 }
 
 TEST_F(RabbitMq4, RunsTheAtLeastOnceExample)

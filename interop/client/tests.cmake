@@ -87,9 +87,6 @@ if(TARGET sluice_command)
     endforeach()
 endif()
 
-sluice_add_interop_test(broker_basics BROKER broker-j
-    COMMAND broker_basics --port {port} --anonymous-port {anonymous_port})
-
 # Connections that break all the time: a proxy resets, cuts, half-closes and delays at random octets.
 # By hand, as long as you like: ./dev chaos 600
 sluice_add_interop_test(chaos.node TIMEOUT 180
@@ -107,13 +104,13 @@ sluice_add_interop_test(soak.chaos.broker-j SOAK BROKER broker-j TIMEOUT 600
 # The process itself is killed, in the middle of traffic, and started again.
 set(restart_scripts ${PROJECT_SOURCE_DIR}/interop/brokers)
 if(TARGET sluice_command)
-    sluice_add_interop_test(restart.node TIMEOUT 240 COMMAND restart ${restart_scripts}/sluice/sluice)
-    set_tests_properties(interop.restart.node PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)
+    sluice_add_interop_test(restart.node BROKER sluice TIMEOUT 240 COMMAND client --gtest_filter=KilledBroker.*)
+    set_property(TEST interop.restart.node APPEND PROPERTY ENVIRONMENT
+        SLUICE=$<TARGET_FILE:sluice_command> BROKERS=${restart_scripts})
 endif()
-sluice_add_interop_test(restart.broker-j TIMEOUT 300
-    COMMAND restart ${restart_scripts}/broker-j/broker-j --credentials guest:guest@)
+sluice_add_interop_test(restart.broker-j BROKER broker-j OWN TIMEOUT 300 COMMAND client --gtest_filter=KilledBroker.*)
 # Each start begins with no messages, so creating a store would only cost time.
-set_tests_properties(interop.restart.broker-j PROPERTIES ENVIRONMENT BROKER_J_TUNED=1)
+set_property(TEST interop.restart.broker-j APPEND PROPERTY ENVIRONMENT BROKER_J_TUNED=1 BROKERS=${restart_scripts})
 
 # TLS, WebSocket and logging in: each scheme, passwords and client certificates (SASL EXTERNAL), and what is said to those
 # who may not; at our node also a certificate that changes, and the auditor in between.
@@ -138,15 +135,14 @@ if(TARGET sluice_command)
 endif()
 
 # The dispatcher: what a rollback gives back comes again in its order; work in transactions.
-sluice_add_interop_test(rollback.node COMMAND rollback)
-foreach(broker IN ITEMS broker-j artemis)
-    sluice_add_interop_test(rollback.${broker} BROKER ${broker}
-        COMMAND rollback --url "amqp://guest:guest@127.0.0.1:{port}")
-endforeach()
 if(TARGET sluice_command)
     foreach(broker IN ITEMS sluice broker-j artemis activemq)
+        set(filter Transacted.*:DispatcherPrefetch.*:LargestValues.*)
+        if(NOT broker STREQUAL "activemq")
+            string(APPEND filter :RollbackOrder.*)
+        endif()
         sluice_add_interop_test(transacted.${broker} BROKER ${broker} TIMEOUT 300
-            COMMAND client --gtest_filter=Transacted.*:DispatcherPrefetch.*:LargestValues.*)
+            COMMAND client --gtest_filter=${filter})
     endforeach()
     foreach(broker IN ITEMS sluice broker-j)
         sluice_add_interop_test(late_drain_answer.${broker} BROKER ${broker} TIMEOUT 300
@@ -163,9 +159,6 @@ foreach(broker IN ITEMS broker-j artemis)
         COMMAND env BROKER_SCRIPT=${restart_scripts}/${broker}/${broker}
             $<TARGET_FILE:interop_client> --gtest_filter=TransactedSoak.*)
 endforeach()
-# It has no transactions and has to say so.
-sluice_add_interop_test(rollback.rabbitmq BROKER rabbitmq
-    COMMAND rollback --refuses --url "amqp://guest:guest@127.0.0.1:{port}")
 
 # Connections through tinyproxy, and settings from connect.json.
 if(TARGET sluice_command AND TARGET example_connecting)

@@ -11,6 +11,7 @@
 #include <sluice/rabbitmq/link_options.hpp>
 
 #include <boost/asio/detached.hpp>
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -20,6 +21,7 @@
 #include <future>
 #include <iostream>
 #include <memory>
+#include <mutex>
 #include <random>
 #include <stdexcept>
 #include <string>
@@ -542,6 +544,151 @@ TEST_F(Transacted, WorkOfAnotherConnectionIsRefused)
     EXPECT_FALSE(d.answered());
     EXPECT_EQ(code_of([&] { direct.open_sender(out).send("1", tx.posting()); }),
               error::invalid_argument);
+}
+
+/// What a rollback returns to the broker comes again in its order. Any audit finding is fatal.
+struct RollbackOrder : Transacted {
+    static dispatch::consumer_options prefetching(std::uint32_t prefetch)
+    {
+        return {.prefetch = prefetch, .redeliver = dispatch::redelivery::by_peer};
+    }
+    static void send(client::sender const& to, int first, int last)
+    {
+        for (auto const n : from_to(first, last)) to.send(std::to_string(n)).or_throw();
+    }
+    /// Empties the queue through another session of the same connection.
+    void expect_content(std::string const& queue, numbers const& expected) const
+    {
+        auto const other = strict.begin();
+        auto const from = other.open_receiver(queue);
+        for (auto const n : expected) {
+            auto const d = from.receive(patience);
+            ASSERT_EQ(number_of(d), n) << queue;
+            d.accept();
+        }
+        EXPECT_EQ(code_of([&] { std::ignore = from.receive(300ms); }), error::timed_out) << queue;
+        other.end();
+    }
+
+    client::connection strict =
+        container.connect(url_at(broker_port()), {.audit = client::audit_mode::fatal});
+    client::session audited = strict.begin();
+};
+
+TEST_F(RollbackOrder, HoldsOverAllConsumersOfAQueue)
+{
+    send(audited.open_sender(in), 1, 60);
+    dispatch::dispatcher d{audited, {.mode = dispatch::acknowledge::by_user}};
+    auto const first = d.register_consumer(without_credit(audited, in), prefetching(10));
+    auto const second = d.register_consumer(without_credit(audited, in), prefetching(7));
+    d.start();
+    take(first, 4);
+    take(second, 3);
+    d.unregister_consumer(second);
+    d.rollback();
+    d.close();
+    first.receiver().close();
+    second.receiver().close();
+    expect_content(in, from_to(1, 60));
+}
+
+/// The listener has 3 in hand, 4 and 5 wait, and five more are sent after the stop.
+TEST_F(RollbackOrder, HoldsIfAnotherThreadRollsBackWhileAMessageIsInHand)
+{
+    auto const to = audited.open_sender(in);
+    send(to, 1, 5);
+    std::promise<void> in_hand;
+    std::promise<void> go_on;
+    std::promise<void> committed;
+    std::mutex mutex;
+    numbers seen;
+    auto const seen_so_far = [&] {
+        std::scoped_lock const lock{mutex};
+        return seen;
+    };
+    dispatch::transacted_session work{audited};
+    auto const listener = [&](client::delivery const& d) {
+        std::unique_lock lock{mutex};
+        seen.push_back(number_of(d));
+        auto const count = seen.size();
+        lock.unlock();
+        if (count == 3) {
+            in_hand.set_value();
+            go_on.get_future().wait();
+        } else if (count == 13) {
+            work.commit();
+            committed.set_value();
+        }
+    };
+    work.incoming().register_consumer(without_credit(audited, in), prefetching(10), listener);
+    work.incoming().start();
+    ASSERT_EQ(in_hand.get_future().wait_for(patience), std::future_status::ready);
+    work.incoming().stop();
+    send(to, 6, 10);
+    auto rollback = std::async(std::launch::async, [&] { work.rollback(); });
+    go_on.set_value();
+    rollback.get();
+    EXPECT_EQ(seen_so_far(), from_to(1, 3));
+    work.incoming().start();
+    EXPECT_EQ(committed.get_future().wait_for(patience), std::future_status::ready);
+    EXPECT_EQ(seen_so_far(), (numbers{1, 2, 3, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10}));
+    work.incoming().close();
+}
+
+TEST_F(RollbackOrder, HoldsForTwoInterleavedTransactionsOfOneSession)
+{
+    auto const to = audited.open_sender(out);
+    send(audited.open_sender(in), 1, 4);
+    auto const from = audited.open_receiver(in);
+    auto const done = audited.begin_transaction();
+    auto const undone = audited.begin_transaction();
+    for (auto const n : from_to(1, 4)) {
+        auto const& tx = n % 2 == 1 ? done : undone;
+        to.send(std::to_string(n), tx.posting()).or_throw();
+        auto const d = from.receive(patience);
+        ASSERT_EQ(number_of(d), n);
+        tx.accept(d);
+    }
+    undone.rollback();
+    done.commit();
+    from.close();
+    expect_content(out, {1, 3});
+    expect_content(in, {2, 4});
+}
+
+TEST_F(RollbackOrder, HoldsForAThousandReceivesAndSendsInOneTransaction)
+{
+    constexpr int count = 1'000;
+    send(audited.open_sender(in), 1, 2 * count);
+    auto const to = audited.open_sender(out);
+    dispatch::transacted_session work{audited};
+    auto const from =
+        work.incoming().register_consumer(without_credit(audited, in), prefetching(100));
+    work.incoming().start();
+    for (auto const commits : {false, true}) {
+        for (auto const n : from_to(1, count)) {
+            ASSERT_EQ(number_of(from.receive(patience)), n) << commits;
+            to.send(std::to_string(n), work.posting()).or_throw();
+        }
+        commits ? work.commit() : work.rollback();
+    }
+    EXPECT_EQ(take(from, 10), from_to(count + 1, count + 10));
+    work.rollback();
+    work.incoming().close();
+    from.receiver().close();
+    expect_content(out, from_to(1, count));
+    expect_content(in, from_to(count + 1, 2 * count));
+}
+
+TEST(RabbitMq3Transactions, AreRefusedWithAReason)
+{
+    client::container container;
+    auto const connection =
+        container.connect(url_at(broker_port()), {.audit = client::audit_mode::fatal});
+    auto const session = connection.begin();
+    EXPECT_THAT(
+        [&] { dispatch::transacted_session const work{session}; },
+        testing::ThrowsMessage<boost::system::system_error>(testing::SizeIs(testing::Gt(20U))));
 }
 
 using DispatcherPrefetch = Transacted;
