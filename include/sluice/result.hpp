@@ -4,6 +4,8 @@
 #include <sluice/error.hpp>
 
 #include <cassert>
+#include <concepts>
+#include <expected>
 #include <utility>
 #include <variant>
 
@@ -62,6 +64,25 @@ public:
         auto const* const code = std::get_if<1>(&state_);
         return code ? *code : std::error_code{};
     }
+
+    // NOLINTBEGIN(google-explicit-constructor): both types hold the same
+    /// Copies the value or the error into a std::expected.
+    /// Convert a `result<bool>` with `=`: given `()` or `{}`, std::expected takes operator bool.
+    operator std::expected<T, std::error_code>() const&
+        requires std::copy_constructible<T>
+    {
+        if (!has_value())
+            return std::unexpected{error()};
+        return std::expected<T, std::error_code>{std::in_place, **this};
+    }
+    /// Moves the value or the error into a std::expected.
+    operator std::expected<T, std::error_code>() &&
+    {
+        if (!has_value())
+            return std::unexpected{error()};
+        return std::expected<T, std::error_code>{std::in_place, std::move(**this)};
+    }
+    // NOLINTEND(google-explicit-constructor)
 
 private:
     std::variant<T, std::error_code> state_;
