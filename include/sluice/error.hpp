@@ -1,6 +1,7 @@
 // What can go wrong, as one append-only list that every layer uses.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/export.hpp>
 
 #include <string>
@@ -118,3 +119,8 @@ inline std::error_code make_error_code(error e) noexcept
 
 template <>
 struct std::is_error_code_enum<sluice::error> : std::true_type {};
+
+namespace sluice::detail {
+template <>
+struct format_traits<error> : by_error_message {};
+}  // namespace sluice::detail

@@ -106,10 +106,8 @@ void append_scalar(std::string& to, T const& v)
         to.append("t").append(std::to_string(v.milliseconds));
     else if constexpr (std::is_same_v<T, uuid>)
         append_uuid(to, v);
-    else {
-        to += "decimal:";
-        to += hex_text(v.octets);
-    }
+    else
+        to += detail::decimal_text(v.octets);
 }
 
 template <class... T>
@@ -166,5 +164,10 @@ std::string to_string(raw_value raw)
         return "malformed (" + ec.message() + ")";
     return to_string(v);
 }
+
+std::string detail::format_traits<timestamp>::text(timestamp v) { return to_string(value{v}); }
+std::string detail::format_traits<uuid>::text(uuid const& v) { return to_string(value{v}); }
+std::string detail::decimal_text(bytes_view octets) { return "decimal:" + hex_text(octets); }
+std::string detail::encoded_text(raw_value raw) { return to_string(raw); }
 
 }  // namespace sluice

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/audit/rule.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/export.hpp>
 
 #include <chrono>
@@ -57,3 +58,10 @@ struct SLUICE_EXPORT finding {
 };
 
 }  // namespace sluice::audit
+
+namespace sluice::detail {
+template <>
+struct format_traits<audit::direction> {
+    static std::string_view text(audit::direction d) noexcept { return audit::name(d); }
+};
+}  // namespace sluice::detail

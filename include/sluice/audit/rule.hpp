@@ -1,7 +1,8 @@
 // The rules that the checker knows: a stable short name, a section of the standard, how grave.
 #pragma once
 
-#include <sluice/codec/detail/cxx20.hpp>
+#include <sluice/codec/detail/formatter.hpp>
+#include <sluice/codec/detail/toolchain.hpp>
 #include <sluice/export.hpp>
 
 #include <cstddef>
@@ -120,3 +121,17 @@ SLUICE_EXPORT rule_info const& info(rule r) noexcept;
 SLUICE_EXPORT std::string_view name(severity s) noexcept;
 
 }  // namespace sluice::audit
+
+namespace sluice::detail {
+template <>
+struct format_traits<audit::severity> {
+    static std::string_view text(audit::severity s) noexcept { return audit::name(s); }
+};
+template <>
+struct format_traits<audit::rule> {
+    static std::string_view text(audit::rule r) noexcept
+    {
+        return r < audit::rule::count_ ? audit::info(r).name : "no rule";
+    }
+};
+}  // namespace sluice::detail

@@ -1,6 +1,7 @@
 // What can go wrong with a channel, beside what can go wrong with its connection.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/types.hpp>
 #include <sluice/export.hpp>
 #include <sluice/net/error.hpp>
@@ -58,3 +59,8 @@ private:
 
 template <>
 struct std::is_error_code_enum<sluice::channels::errc> : std::true_type {};
+
+namespace sluice::detail {
+template <>
+struct format_traits<channels::errc> : by_error_message {};
+}  // namespace sluice::detail

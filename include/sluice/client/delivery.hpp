@@ -5,6 +5,7 @@
 #include <sluice/client/encoded_message.hpp>
 #include <sluice/client/options.hpp>
 #include <sluice/client/outcome.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/message.hpp>
 #include <sluice/export.hpp>
 
@@ -167,3 +168,8 @@ private:
 SLUICE_EXPORT std::error_code accept_all(std::span<delivery const> batch);
 
 }  // namespace sluice::client
+
+namespace sluice::detail {
+template <>
+struct format_traits<client::last_hop> : by_enumerator {};
+}  // namespace sluice::detail

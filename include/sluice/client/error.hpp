@@ -1,6 +1,7 @@
 // Why something ended: a code, the peer's condition, and a sentence for people.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/engine/condition.hpp>
 #include <sluice/export.hpp>
 #include <sluice/net/error.hpp>
@@ -37,3 +38,17 @@ struct redirection {
 SLUICE_EXPORT std::optional<redirection> redirection_of(amqp_error const& error);
 
 }  // namespace sluice::client
+
+namespace sluice::detail {
+template <>
+struct format_traits<client::failure> {
+    static std::string text(client::failure const& f)
+    {
+        if (!f.text.empty())
+            return f.text;
+        if (!f.error.empty())
+            return f.error.to_string();
+        return f.code ? f.code.message() : "no error";
+    }
+};
+}  // namespace sluice::detail

@@ -1,6 +1,8 @@
 // The library's log: warnings and events that no call can report.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
+
 #include <cstdint>
 #include <functional>
 #include <string_view>
@@ -15,3 +17,8 @@ enum class log_level : std::uint8_t { debug, info, warning, error, off };
 using log_function = std::function<void(log_level, std::string_view)>;
 
 }  // namespace sluice::client
+
+namespace sluice::detail {
+template <>
+struct format_traits<client::log_level> : by_enumerator {};
+}  // namespace sluice::detail

@@ -4,6 +4,7 @@
 
 #include <sluice/client/detail/notice_channel.hpp>
 #include <sluice/client/outcome.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/value.hpp>
 
 namespace sluice::client {
@@ -99,3 +100,8 @@ struct send_result {
 };
 
 }  // namespace sluice::client
+
+namespace sluice::detail {
+template <>
+struct format_traits<client::connection_state> : by_enumerator {};
+}  // namespace sluice::detail

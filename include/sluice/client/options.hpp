@@ -5,6 +5,7 @@
 
 #include <sluice/audit/finding.hpp>
 #include <sluice/client/log.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/messaging.hpp>
 #include <sluice/engine/options.hpp>
 #include <sluice/net/connect_result.hpp>
@@ -378,3 +379,12 @@ struct send_options {
 };
 
 }  // namespace sluice::client
+
+namespace sluice::detail {
+template <>
+struct format_traits<client::sasl_choice> : by_enumerator {};
+template <>
+struct format_traits<client::audit_mode> : by_enumerator {};
+template <>
+struct format_traits<client::surplus_release> : by_enumerator {};
+}  // namespace sluice::detail

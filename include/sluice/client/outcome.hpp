@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/client/error.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/engine/outcome_kind.hpp>
 #include <sluice/export.hpp>
 
@@ -72,3 +73,8 @@ std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& o
 }
 
 }  // namespace sluice::client
+
+namespace sluice::detail {
+template <>
+struct format_traits<client::outcome> : by_to_string {};
+}  // namespace sluice::detail

@@ -3,6 +3,7 @@
 // with others as amqp-sequences. docs/internals/channel-protocol.md is the specification.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/types.hpp>
 #include <sluice/export.hpp>
 
@@ -251,3 +252,8 @@ SLUICE_EXPORT bool are_together(bytes_view message) noexcept;
 SLUICE_EXPORT bytes_view take_first(bytes_view& rest) noexcept;
 
 }  // namespace sluice::channel_protocol
+
+namespace sluice::detail {
+template <>
+struct format_traits<channel_protocol::guarantee> : by_enumerator {};
+}  // namespace sluice::detail

@@ -1,6 +1,7 @@
 // A message that owns what it holds: easy to fill, easy to read. [3.2]
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/value.hpp>
 #include <sluice/export.hpp>
@@ -129,3 +130,8 @@ std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& o
 SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::string id_text(value const& id);
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<message> : by_to_string {};
+}  // namespace sluice::detail

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/codec/codec.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/reader.hpp>
 #include <sluice/export.hpp>
 
@@ -65,3 +66,8 @@ SLUICE_EXPORT std::error_code decode(bytes_view encoded, message_view& out,
                                      decode_fault* fault = nullptr) noexcept;
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<body_kind> : by_enumerator {};
+}  // namespace sluice::detail

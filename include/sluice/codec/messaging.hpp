@@ -1,6 +1,7 @@
 // Source, target, delivery states and the message sections that have fields. [3.2, 3.4, 3.5]
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/performatives.hpp>
 
 #include <chrono>
@@ -119,3 +120,8 @@ struct properties {
 };
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<terminus_durability> : by_enumerator {};
+}  // namespace sluice::detail

@@ -5,6 +5,7 @@
 // default is not written.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/serial.hpp>
 #include <sluice/codec/types.hpp>
 
@@ -153,3 +154,18 @@ struct sasl_outcome {  // [5.3.3.5]
 };
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<handle> {
+    static std::string text(handle h) { return std::to_string(h.value); }
+};
+template <>
+struct format_traits<role> : by_enumerator {};
+template <>
+struct format_traits<sender_settle_mode> : by_enumerator {};
+template <>
+struct format_traits<receiver_settle_mode> : by_enumerator {};
+template <>
+struct format_traits<sasl_code> : by_enumerator {};
+}  // namespace sluice::detail

@@ -4,6 +4,7 @@
 // malformed ends the reading, and error() says so.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/scalars.hpp>
 #include <sluice/export.hpp>
 
@@ -226,3 +227,8 @@ private:
 };
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<value_type> : by_to_string {};
+}  // namespace sluice::detail

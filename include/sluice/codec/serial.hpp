@@ -1,7 +1,8 @@
 // Serial numbers that wrap: transfer-ids, delivery-ids, delivery-counts. [2.8.10, RFC 1982]
 #pragma once
 
-#include <sluice/codec/detail/cxx20.hpp>
+#include <sluice/codec/detail/formatter.hpp>
+#include <sluice/codec/detail/toolchain.hpp>
 
 #include <cstdint>
 #include <iosfwd>
@@ -62,3 +63,10 @@ using delivery_number = serial<struct delivery_id_tag>;  ///< The delivery-id. [
 using sequence_number = serial<struct sequence_tag>;     ///< A delivery-count. [2.6.7]
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <class Tag>
+struct format_traits<serial<Tag>> {
+    static std::string text(serial<Tag> number) { return std::to_string(number.value()); }
+};
+}  // namespace sluice::detail

@@ -1,7 +1,8 @@
 // The primitive AMQP types as C++ sees them, and views of encoded values. [1.6]
 #pragma once
 
-#include <sluice/codec/detail/cxx20.hpp>
+#include <sluice/codec/detail/formatter.hpp>
+#include <sluice/codec/detail/toolchain.hpp>
 #include <sluice/export.hpp>
 
 #include <array>
@@ -11,6 +12,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -88,3 +90,29 @@ struct SLUICE_EXPORT symbols {
 };
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<symbol> {
+    static std::string_view text(symbol s) noexcept { return s.text; }
+};
+// These have the text that they have in a value.
+template <>
+struct format_traits<timestamp> {
+    SLUICE_EXPORT static std::string text(timestamp v);
+};
+template <>
+struct format_traits<uuid> {
+    SLUICE_EXPORT static std::string text(uuid const& v);
+};
+SLUICE_EXPORT std::string decimal_text(bytes_view octets);
+template <std::size_t Octets>
+struct format_traits<decimal<Octets>> {
+    static std::string text(decimal<Octets> const& v) { return decimal_text(v.octets); }
+};
+SLUICE_EXPORT std::string encoded_text(raw_value raw);
+template <>
+struct format_traits<raw_value> {
+    static std::string text(raw_value raw) { return encoded_text(raw); }
+};
+}  // namespace sluice::detail

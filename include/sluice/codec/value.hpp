@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/codec/codec.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/reader.hpp>
 #include <sluice/export.hpp>
 
@@ -453,3 +454,23 @@ std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& o
 }
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<value> : by_to_string {};
+template <>
+struct format_traits<value_map> : by_to_string {};
+template <>
+struct format_traits<value_array> : by_to_string {};
+template <>
+struct format_traits<described_value> : by_to_string {};
+template <>
+struct format_traits<symbol_string> {
+    static std::string_view text(symbol_string const& s) noexcept { return s.text; }
+};
+}  // namespace sluice::detail
+
+/// A value_map is formatted as a value, not as a range of pairs.
+template <>
+inline constexpr std::range_format std::format_kind<sluice::value_map> =
+    std::range_format::disabled;

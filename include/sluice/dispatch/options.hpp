@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/client/delivery.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -69,3 +70,10 @@ struct consumer_options {
 using listener = std::function<void(client::delivery const&)>;
 
 }  // namespace sluice::dispatch
+
+namespace sluice::detail {
+template <>
+struct format_traits<dispatch::acknowledge> : by_enumerator {};
+template <>
+struct format_traits<dispatch::redelivery> : by_enumerator {};
+}  // namespace sluice::detail

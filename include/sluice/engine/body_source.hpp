@@ -1,7 +1,8 @@
 // Where the payload of a streamed delivery comes from: the only thing that the engine calls.
 #pragma once
 
-#include <sluice/codec/detail/cxx20.hpp>
+#include <sluice/codec/detail/formatter.hpp>
+#include <sluice/codec/detail/toolchain.hpp>
 #include <sluice/export.hpp>
 
 #include <cstddef>
@@ -34,3 +35,8 @@ protected:
 };
 
 }  // namespace sluice::engine
+
+namespace sluice::detail {
+template <>
+struct format_traits<engine::pull_status> : by_enumerator {};
+}  // namespace sluice::detail

@@ -1,6 +1,7 @@
 // The standard's error conditions by name, and an error that owns its text. [2.8.14-18]
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/encoded_map.hpp>
 #include <sluice/codec/performatives.hpp>
 #include <sluice/export.hpp>
@@ -61,3 +62,8 @@ inline constexpr char transaction_timeout[] = "amqp:transaction:timeout";
 }  // namespace condition
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<amqp_error> : by_to_string {};
+}  // namespace sluice::detail

@@ -1,6 +1,7 @@
 // What happened, for the owner to poll.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/performatives.hpp>
 #include <sluice/error.hpp>
 
@@ -106,3 +107,8 @@ struct event {
 };
 
 }  // namespace sluice::engine
+
+namespace sluice::detail {
+template <>
+struct format_traits<engine::event_kind> : by_enumerator {};
+}  // namespace sluice::detail

@@ -1,6 +1,7 @@
 // What an owner may set before a connection, session or link begins. Plain structs with defaults.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/messaging.hpp>
 #include <sluice/engine/condition.hpp>
 
@@ -152,3 +153,10 @@ struct link_options {
 };
 
 }  // namespace sluice::engine
+
+namespace sluice::detail {
+template <>
+struct format_traits<engine::flow_policy> : by_enumerator {};
+template <>
+struct format_traits<engine::sasl_mode> : by_enumerator {};
+}  // namespace sluice::detail

@@ -1,6 +1,8 @@
 // The kinds of delivery state. [3.4]
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
+
 #include <cstdint>
 
 namespace sluice::engine {
@@ -19,3 +21,8 @@ enum class outcome_kind : std::uint8_t {
 };
 
 }  // namespace sluice::engine
+
+namespace sluice::detail {
+template <>
+struct format_traits<engine::outcome_kind> : by_enumerator {};
+}  // namespace sluice::detail

@@ -2,6 +2,7 @@
 // [2.4.6, 2.5.5, 2.6]
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/state_table.hpp>
 
 namespace sluice::engine {
@@ -299,3 +300,16 @@ static_assert(connection_table.deterministic() && session_table.deterministic()
               && incoming_table.deterministic());
 
 }  // namespace sluice::engine
+
+namespace sluice::detail {
+template <>
+struct format_traits<engine::connection_state> : by_enumerator {};
+template <>
+struct format_traits<engine::session_state> : by_enumerator {};
+template <>
+struct format_traits<engine::link_state> : by_enumerator {};
+template <>
+struct format_traits<engine::outgoing_state> : by_enumerator {};
+template <>
+struct format_traits<engine::incoming_state> : by_enumerator {};
+}  // namespace sluice::detail

@@ -1,7 +1,8 @@
 // The engine's switches for the faults of known brokers.
 #pragma once
 
-#include <sluice/codec/detail/cxx20.hpp>
+#include <sluice/codec/detail/formatter.hpp>
+#include <sluice/codec/detail/toolchain.hpp>
 #include <sluice/export.hpp>
 
 #include <cstdint>
@@ -46,3 +47,8 @@ SLUICE_EXPORT workarounds workarounds_for(known_peer peer) noexcept;
 SLUICE_EXPORT std::error_code apply_workarounds(connection& c);
 
 }  // namespace sluice::engine
+
+namespace sluice::detail {
+template <>
+struct format_traits<engine::known_peer> : by_enumerator {};
+}  // namespace sluice::detail

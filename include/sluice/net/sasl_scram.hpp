@@ -1,6 +1,7 @@
 // SCRAM [RFC 5802, RFC 7677]: a password is shown to be known, by both sides, and never sent.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/net/sasl.hpp>
 
 namespace sluice::net {
@@ -51,3 +52,8 @@ SLUICE_EXPORT result<std::unique_ptr<sasl_client>> sasl_scram(scram_hash hash,
                                                               std::string nonce = {});
 
 }  // namespace sluice::net
+
+namespace sluice::detail {
+template <>
+struct format_traits<net::scram_hash> : by_enumerator {};
+}  // namespace sluice::detail

@@ -1,6 +1,7 @@
 // Users of a server: salted keys instead of passwords, and what each may do. From a text file.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/net/sasl_scram.hpp>
 
 #include <array>
@@ -71,3 +72,8 @@ private:
 };
 
 }  // namespace sluice::net
+
+namespace sluice::detail {
+template <>
+struct format_traits<net::access> : by_enumerator {};
+}  // namespace sluice::detail

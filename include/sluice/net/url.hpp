@@ -1,6 +1,7 @@
 // AMQP URLs: amqp://user:password@host:port/path?name=value, and those of AMQP over WebSocket.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/export.hpp>
 #include <sluice/result.hpp>
 
@@ -52,3 +53,8 @@ SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT result<url> parse_url(std::string_view text,
                                                           std::string* fault = nullptr);
 
 }  // namespace sluice::net
+
+namespace sluice::detail {
+template <>
+struct format_traits<net::url> : by_to_string {};
+}  // namespace sluice::detail

@@ -2,6 +2,7 @@
 // each.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/engine/options.hpp>
 #include <sluice/export.hpp>
 #include <sluice/net/sasl_users.hpp>
@@ -207,3 +208,8 @@ struct subscription_info {
 };
 
 }  // namespace sluice::node
+
+namespace sluice::detail {
+template <>
+struct format_traits<node::when_full> : by_enumerator {};
+}  // namespace sluice::detail

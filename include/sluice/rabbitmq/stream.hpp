@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/client/delivery.hpp>
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/export.hpp>
 
 #include <chrono>
@@ -48,3 +49,8 @@ SLUICE_EXPORT client::receiver_options read_stream(stream_options const& stream,
 SLUICE_EXPORT std::optional<std::int64_t> offset_of(message const& m) noexcept;
 
 }  // namespace sluice::rabbitmq
+
+namespace sluice::detail {
+template <>
+struct format_traits<rabbitmq::stream_position> : by_enumerator {};
+}  // namespace sluice::detail

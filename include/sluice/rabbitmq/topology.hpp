@@ -1,6 +1,7 @@
 // Queues, exchanges and bindings, as declared through rabbitmq::management.
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/value.hpp>
 
 #include <optional>
@@ -53,3 +54,8 @@ struct queue_info {
 };
 
 }  // namespace sluice::rabbitmq
+
+namespace sluice::detail {
+template <>
+struct format_traits<rabbitmq::queue_type> : by_enumerator {};
+}  // namespace sluice::detail
