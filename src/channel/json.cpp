@@ -92,19 +92,13 @@ private:
 
 }  // namespace
 
-void append_octets(bytes& to, void const* from, std::size_t size)
-{
-    auto const* const first = static_cast<std::byte const*>(from);
-    to.insert(to.end(), first, first + size);
-}
-
 void append_json(bytes& to, boost::json::value const& value)
 {
     if (auto const* const fault = fault_of(value))
         net::throw_error(make_error_code(error::invalid_argument),
                          std::string{"the value cannot be encoded as JSON: it contains "} + fault);
     auto const text = boost::json::serialize(value);
-    append_octets(to, text.data(), text.size());
+    to.append_range(std::as_bytes(std::span{text}));
 }
 
 boost::json::value read_json(bytes_view octets)

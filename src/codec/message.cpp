@@ -423,10 +423,7 @@ void encode(message const& m, bytes& to)
     auto* const end = encode(m, scratch.data());
     if (to.empty())
         return to.assign(scratch.data(), end);
-    // g++ 14 reports a false overflow for insert() here.
-    auto const offset = to.size();
-    to.resize(offset + static_cast<std::size_t>(end - scratch.data()));
-    std::copy(scratch.data(), end, to.data() + offset);
+    to.insert(to.end(), scratch.data(), end);
 }
 
 bytes_view plain_content_of(message const& m) noexcept { return plain_body_of(m).content; }

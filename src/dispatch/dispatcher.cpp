@@ -99,7 +99,7 @@ void dispatcher::close(milliseconds timeout) { runner_->run(detail::request_kind
 bool dispatcher::closed() const { return runner_->closed(); }
 
 consumer dispatcher::register_consumer(client::receiver from, consumer_options options,
-                                       listener on_message)
+                                       detail::unique_listener on_message)
 {
     if (!from)
         net::throw_error(make_error_code(error::invalid_argument),

@@ -9,6 +9,7 @@
 
 #include <sluice/client/session.hpp>
 #include <sluice/dispatch/detail/core.hpp>
+#include <sluice/dispatch/dispatcher.hpp>
 #include <sluice/dispatch/options.hpp>
 
 #include <atomic>
@@ -31,7 +32,7 @@ class runner;
 /// Of one consumer. What follows the mutex changes when it is registered again.
 struct place {
     consumer_options options{};
-    listener on_message{};
+    unique_listener on_message{};
 
     std::mutex mutex;
     client::receiver receiver{};

@@ -270,8 +270,8 @@ private:
     {
         if (!options_.websocket && !options_.tls)  // nothing to do, but later all the same
             return asio::post(executor(), [self = shared_from_this(), this,
-                                           held = std::make_shared<stream_ptr>(std::move(stream))] {
-                finish_with(std::move(*held));
+                                           held = std::move(stream)]() mutable {
+                finish_with(std::move(held));
             });
         if (!options_.websocket)
             return finish_with(std::move(stream));

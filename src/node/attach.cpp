@@ -1,7 +1,6 @@
 // Links as their peers want them: to a queue, to a new one, to anywhere, to the management.
 #include "node/attach.hpp"
 
-#include "node/bytes_less.hpp"
 #include "node/channels/channel_link.hpp"
 #include "node/checks.hpp"
 #include "node/consumer.hpp"
@@ -295,7 +294,7 @@ void forget_settled(request& r)
     auto const& a = r.asked();
     if (a.incomplete_unsettled)
         return;
-    std::set<bytes, bytes_less> listed;
+    std::set<bytes> listed;
     for (map_reader map{a.unsettled}; auto const e = map.next();)
         if (auto const tag = as<bytes_view>(e->key))
             listed.emplace(tag->begin(), tag->end());

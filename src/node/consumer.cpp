@@ -2,7 +2,6 @@
 #include "node/consumer.hpp"
 
 #include "codec/wording.hpp"
-#include "node/bytes_less.hpp"
 #include "node/checks.hpp"
 #include "node/node_core.hpp"
 #include "node/outcomes.hpp"
@@ -206,7 +205,7 @@ void consumer::on_attached()
 {
     attached_ = true;
     if (before_) {
-        std::map<bytes, raw_value, bytes_less> known;
+        std::map<bytes, raw_value> known;
         for (map_reader map{{remote_unsettled_}}; auto const e = map.next();)
             if (auto const tag = as<bytes_view>(e->key))
                 known.emplace(bytes(tag->begin(), tag->end()), e->value);

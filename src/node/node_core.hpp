@@ -3,7 +3,6 @@
 
 #include "io/deadline_queue.hpp"
 #include "node/address_space.hpp"
-#include "node/bytes_less.hpp"
 #include "node/channels/channel_link.hpp"
 #include "node/container_registry.hpp"
 #include "node/node_link.hpp"
@@ -196,7 +195,7 @@ private:
     address_space addresses_{*this};
     std::map<link_key, node_link*> links_;
     suspended_links away_;
-    std::map<bytes, std::unique_ptr<transaction>, bytes_less> transactions_;
+    std::map<bytes, std::unique_ptr<transaction>> transactions_;
     std::vector<std::shared_ptr<peer>> due_peers_;
     std::vector<std::shared_ptr<queue>> due_queues_;
     std::vector<std::shared_ptr<destination>> due_lines_;

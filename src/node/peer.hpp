@@ -3,7 +3,6 @@
 
 #include "io/buffer_watch.hpp"
 #include "io/sasl_acceptor.hpp"
-#include "node/bytes_less.hpp"
 #include "node/connection_metadata.hpp"
 #include "node/engine_stream.hpp"
 #include "node/late_outcomes.hpp"
@@ -90,7 +89,7 @@ public:
 
     bool due = false;  // in the core's list of those to run
     /// Declared and not discharged, including those that timed out.
-    std::set<bytes, bytes_less> transactions{};
+    std::set<bytes> transactions{};
     std::size_t replies = 0;  // of all its ports: the peer has not taken them yet
     std::size_t reply_octets = 0;
 

@@ -2,7 +2,6 @@
 #pragma once
 
 #include "node/address_space.hpp"
-#include "node/bytes_less.hpp"
 #include "node/node_link.hpp"
 #include "node/producer_credit.hpp"
 #include "node/suspended.hpp"
@@ -28,7 +27,7 @@ public:
 
     /// Tags of an earlier link of this name that were accepted and not settled: they are here
     /// already.
-    void resume(std::set<bytes, bytes_less> accepted) noexcept { accepted_ = std::move(accepted); }
+    void resume(std::set<bytes> accepted) noexcept { accepted_ = std::move(accepted); }
 
     /// Whether its destination grants its credit. Otherwise the engine renews it.
     bool is_withheld() const noexcept { return to_ && to_->withholds(); }
@@ -95,7 +94,7 @@ private:
     // Deliveries behind those. They stay in the engine, which in time closes the session's window.
     std::list<engine::incoming_delivery*> unread_;
     bool added_ = false;
-    std::set<bytes, bytes_less> accepted_;  // in mode second: not settled by the sender yet
+    std::set<bytes> accepted_;  // in mode second: not settled by the sender yet
 };
 
 }  // namespace sluice::node::detail

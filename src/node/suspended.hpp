@@ -1,7 +1,6 @@
 // Links that are detached, not closed: what they had not settled, until they come back or expire.
 #pragma once
 
-#include "node/bytes_less.hpp"
 #include "node/node_link.hpp"
 #include "node/queues/queue.hpp"
 
@@ -51,7 +50,7 @@ struct suspended {
     std::shared_ptr<queue> from;       // of one that we send on
     std::deque<remembered> unsettled;  // in the order they were sent
     /// For a receiving link: the tags that the peer has not settled.
-    std::set<bytes, bytes_less> accepted;
+    std::set<bytes> accepted;
     void const* session = nullptr;  // of which it was part, while that lives
     void const* connection = nullptr;
     clock_time ends_at = clock_time::max();

@@ -115,10 +115,10 @@ public:
     }
     void ping(client::detail::reply_ptr<> r)
     {
-        io_->post([d = driver_, waiter = std::make_shared<decltype(r)>(std::move(r))] {
-            d->ping([waiter](reply const& pong) {
-                (*waiter)->set(pong.failure.code, failure_from(pong.failure));
-                waiter->release()->deliver();
+        io_->post([d = driver_, r = std::move(r)]() mutable {
+            d->ping([r = std::move(r)](reply const& pong) mutable {
+                r->set(pong.failure.code, failure_from(pong.failure));
+                r.release()->deliver();
             });
         });
     }

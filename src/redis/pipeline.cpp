@@ -124,8 +124,9 @@ void pipeline::send(std::span<std::string_view const> words, reply_handler done,
 {
     if (failure_) {
         if (done)
-            boost::asio::post(context_->executor,
-                              [done = std::move(done), why = failure_] { done({.failure = why}); });
+            boost::asio::post(
+                context_->executor,
+                [done = std::move(done), why = failure_]() mutable { done({.failure = why}); });
         return;
     }
     if (pending_.empty())
@@ -226,7 +227,7 @@ void pipeline::dispatch(reply& r)
     if (r.failure && r.error_kind() != "MISCONF"
         && std::exchange(pending_.front().skips_errors, false))
         return;
-    auto const done = std::move(pending_.front().done);
+    auto done = std::move(pending_.front().done);
     pending_.pop_front();
     if (done)
         done(r);

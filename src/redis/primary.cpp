@@ -138,9 +138,9 @@ void primary::evaluate(std::shared_ptr<script_call const> call, bool by_digest, 
     if (call->asking)
         commands_->send({"ASKING"}, nullptr);
     commands_->send(words, [self = shared_from_this(), call, by_digest,
-                            done = std::move(done)](reply const& r) {
+                            done = std::move(done)](reply const& r) mutable {
         if (by_digest && r.error_kind() == "NOSCRIPT")
-            return self->evaluate(call, false, done);
+            return self->evaluate(call, false, std::move(done));
         if (r.error_kind() == "READONLY")  // reconnect: the host name may lead to the new primary
             self->close(r.failure);
         done(r);

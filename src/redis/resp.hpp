@@ -43,7 +43,7 @@ struct reply {
     /// The first word of an error reply, such as "MOVED"; otherwise empty.
     std::string_view error_kind() const noexcept;
 };
-using reply_handler = std::function<void(reply const&)>;
+using reply_handler = std::move_only_function<void(reply const&)>;
 
 void append_command(std::string& out, std::span<std::string_view const> words);
 

@@ -4,8 +4,6 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 
-#ifdef __cpp_lib_jthread
-
 namespace sluice::channels::stop_token_test {
 namespace {
 
@@ -104,5 +102,3 @@ INSTANTIATE_TEST_SUITE_P(, ChannelStopToken, all_backends());
 
 }  // namespace
 }  // namespace sluice::channels::stop_token_test
-
-#endif

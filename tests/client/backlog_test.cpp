@@ -1,10 +1,10 @@
 // A poll or batch leaves no message that has arrived, wherever the client keeps it.
-#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <latch>
 #include <numeric>
 
 namespace sluice::test::backlog_test {
@@ -161,8 +161,8 @@ TEST_P(Backlog, IsTakenWholeInDirectMode)
 
 TEST_P(Backlog, IsPolledInDirectModeWhileAHandlerWaitsForThePoller)
 {
-    latch has_begun{1};
-    latch has_polled{1};
+    std::latch has_begun{1};
+    std::latch has_polled{1};
     event_loop loop;
     client::container direct{client::container_options{.io_executor = loop.executor()}};
     auto const on = direct.connect(url);

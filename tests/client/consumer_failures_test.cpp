@@ -1,11 +1,12 @@
 // A consumer among poison messages, outages, groups and other consumers.
 #include "client/state/failure_memory.hpp"
 #include "support/delay_relay.hpp"
-#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+
+#include <latch>
 
 namespace sluice::test::consumer_failures_test {
 namespace {
@@ -43,8 +44,7 @@ struct ConsumerFailures : testing::Test, node_rig {
     }
     client::consumer consume_unless_down(client::consumer_options const& options)
     {
-        return connection.consume(
-            "q", [this](delivery const&) { fail_if(down); }, options);
+        return connection.consume("q", [this](delivery const&) { fail_if(down); }, options);
     }
     void finish(client::consumer const& consuming) const
     {
@@ -81,8 +81,8 @@ TEST_F(ConsumerFailures, GoodMessagesPassManyBadOnesWithAnyPrefetch)
                                          .adaptive_prefetch = adaptive,
                                          .keep_failed = false};
         options.receiver.credit_window = 1;
-        auto const consuming = connection.consume(
-            "q", [](delivery const& d) { fail_if(number(d) < 12); }, options);
+        auto const consuming =
+            connection.consume("q", [](delivery const& d) { fail_if(number(d) < 12); }, options);
         EXPECT_TRUE(eventually([&] { return length("dead") == (adaptive ? 12u : 24u); }));
         finish(consuming);
         EXPECT_EQ(consuming.status().accepted, 200u);
@@ -236,7 +236,7 @@ TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
 TEST_F(ConsumerFailures, WithoutOrderedGroupsAGroupRunsInParallel)
 {
     fill_orders(24, 0, true);
-    latch both{2};
+    std::latch both{2};
     auto const handle = [&](delivery const& d) {
         if (number(d) < 2)
             both.arrive_and_wait();

@@ -1,10 +1,12 @@
 // A consumer's workers, retries and shutdown.
-#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <boost/asio/steady_timer.hpp>
+#include <boost/asio/use_future.hpp>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+
+#include <latch>
 
 namespace sluice::test::consumer_test {
 namespace {
@@ -71,7 +73,7 @@ TEST_F(Consumer, RunsSoManyFunctionsAtOnceAndBlocksNoOtherHandler)
 {
     fill("q", 30);
     overlap calls;
-    latch go{1};
+    std::latch go{1};
     auto const blocked = [&](delivery const&) {
         calls.enter();
         go.wait();
@@ -187,8 +189,7 @@ TEST_F(ConsumerOnTheWire, ReleasesAMessageThatExpiredWhilePrefetched)
 {
     message brief{"b"};
     brief.header.ttl = 1;
-    deliver(
-        encoded(brief), [&](delivery const&) { ++calls; }, {.adaptive_prefetch = false}, true);
+    deliver(encoded(brief), [&](delivery const&) { ++calls; }, {.adaptive_prefetch = false}, true);
     EXPECT_TRUE(eventually([&] { return consuming.status().messages == 1; }));
     sleep_for(5ms);  // Any longer time has the same result.
     consuming.resume();
@@ -298,15 +299,66 @@ TEST_F(Consumer, ReportsWhyItEnded)
 TEST_F(Consumer, RefusesOptionsThatItCannotHonour)
 {
     auto const refusal = [&](client::consumer_options const& o) {
-        return get(in_background([&] {
-                   return connection.consume(
-                       "q", [](delivery const&) {}, o);
-               }))
+        return get(in_background(
+                       [&] { return connection.consume("q", [](delivery const&) {}, o); }))
             .what;
     };
     EXPECT_THAT(refusal({.concurrency = 0}), HasSubstr("concurrency"));
     EXPECT_THAT(refusal({.concurrency = 64}), HasSubstr("handler_threads_max"));
     EXPECT_THAT(refusal({.backoff_max = 0ms}), HasSubstr("backoff_max"));
+}
+
+TEST_F(Consumer, TakesAMoveOnlyHandler)
+{
+    fill("q", 1);
+    std::atomic<int> seen{0};
+    auto const consuming = connection.consume(
+        "q", [&, own = std::make_unique<int>(7)](delivery const&) mutable { seen = ++*own; });
+    EXPECT_TRUE(eventually([&] { return seen == 8; }));
+    consuming.stop();
+}
+
+TEST_F(Consumer, TakesAMoveOnlyCoroutine)
+{
+    fill("q", 1);
+    std::atomic<int> seen{0};
+    auto handle = [&, own = std::make_unique<int>(7)](delivery const&) -> asio::awaitable<void> {
+        seen = *own;
+        co_return;
+    };
+    auto const consuming =
+        connection.async_consume("q", std::move(handle), {}, asio::use_future).get();
+    EXPECT_TRUE(eventually([&] { return seen == 7; }));
+    consuming.stop();
+}
+
+TEST_F(Consumer, OnMessageTakesAMoveOnlyHandler)
+{
+    std::atomic<int> seen{0};
+    auto const from = prefetched("q", 1);
+    // This lambda claims to be copyable, as every vector does.
+    from.on_message([&, own = std::vector<std::unique_ptr<int>>(7)](delivery const& d) {
+        d.accept();
+        seen = static_cast<int>(own.size());
+    });
+    EXPECT_TRUE(eventually([&] { return seen == 7; }));
+    from.stop();
+}
+
+TEST_F(Consumer, OnMessageTakesAnEmptyFunctionAsNoHandler)
+{
+    auto const from = session.open_receiver("q");
+    auto const removes_the_handler = [&](auto empty) {
+        from.on_message([](delivery const&) { ADD_FAILURE(); });
+        from.on_message(std::move(empty));
+        fill("q", 1);
+        EXPECT_NO_THROW(from.receive(20s).accept());
+    };
+    removes_the_handler(nullptr);
+    removes_the_handler(std::function<void(delivery)>{});
+    removes_the_handler(std::function<void(delivery const&)>{});
+    removes_the_handler(std::move_only_function<void(delivery)>{});
+    removes_the_handler(static_cast<void (*)(delivery)>(nullptr));
 }
 
 }  // namespace

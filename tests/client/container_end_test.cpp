@@ -1,5 +1,4 @@
 // Every call completes once when its container is destroyed, in every threading mode.
-#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <sluice/client/requester.hpp>
@@ -7,6 +6,8 @@
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <gtest/gtest.h>
+
+#include <latch>
 
 namespace sluice::test::container_end_test {
 namespace {
@@ -59,7 +60,7 @@ TEST(ContainerEnd, AbortsARequestInDirectMode)
 TEST(ContainerEnd, CompletesTheCallsThatWaitBehindABusyExecutor)
 {
     std::atomic<int> aborted{0};
-    latch started{1};
+    std::latch started{1};
     node_rig rig;
     auto const from = rig.session.open_receiver("q");
     for (int i = 0; i < 10; ++i)
@@ -131,7 +132,7 @@ TEST(ContainerEnd, WaitsForCodeThatRunsOnTheApplicationsExecutor)
 {
     for (auto const as_handler : {true, false}) {
         asio::thread_pool handlers{2};
-        latch started{1};
+        std::latch started{1};
         std::atomic<bool> returned{false};
         node_rig rig{{.handler_executor = handlers.get_executor()}};
         auto const from = rig.prefetched("q", 1);

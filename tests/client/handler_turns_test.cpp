@@ -1,5 +1,4 @@
 // How handlers share their session's executor, and what becomes of a delivery that one drops.
-#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 #include "support/recovery_rig.hpp"
 
@@ -8,6 +7,8 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+
+#include <latch>
 
 namespace sluice::test::handler_turns_test {
 namespace {
@@ -116,7 +117,7 @@ TEST(HandlerTurns, TheLinksOfASessionRunInTheOrderOfArrival)
 
 TEST(HandlerTurns, ARequestIsAcceptedWhileTheNextOneIsServed)
 {
-    latch checked{1};
+    std::latch checked{1};
     std::atomic<int> calls{0};
     node_rig rig;
     auto const asking = client::requester::open(rig.connection.begin(), "prices");

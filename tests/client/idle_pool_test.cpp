@@ -1,11 +1,11 @@
 // What a pool of handler threads keeps while it has no work.
 #include "client/threads/handler_pool.hpp"
 #include "support/eventually.hpp"
-#include "support/latch.hpp"
 
 #include <gtest/gtest.h>
 
 #include <future>
+#include <latch>
 #include <thread>
 
 namespace sluice::test::idle_pool_test {
@@ -17,7 +17,7 @@ using client::detail::handler_pool;
 // The system may refuse a new thread when the next message arrives.
 TEST(IdlePool, KeepsItsLastThread)
 {
-    latch both_run{2};
+    std::latch both_run{2};
     std::promise<void> ran;
     auto const done = ran.get_future();
     auto const pool = handler_pool::make(2, nullptr, {}, {}, 1ms);

@@ -150,9 +150,6 @@ TEST(Lifetime, WhatAListenerIsGivenGoesOnNoIoThread)
     handlers.on_link = [h = held.another()](auto const&) {};
     handlers.on_closed = [h = held.another()](auto const&, auto const&) {};
     std::ignore = c.listen("127.0.0.1", 0, std::move(o), std::move(handlers));
-    // With libc++, a moved-from std::function may keep its target.
-    o = {};
-    handlers = {};
     EXPECT_EQ(held.gone_on(io_thread_of(c)), 0);
 }
 

@@ -791,5 +791,28 @@ TEST_F(Listener, KeepsNoHandlerOfAReceiverThatIsAcceptedAfterItsConnectionsEnd)
     EXPECT_EQ(captured.use_count(), 1);
 }
 
+TEST_F(Listener, TakesMoveOnlyHandlers)
+{
+    auto const ran = std::make_shared<kept<int>>();
+    auto const noting = [&](int number) {
+        return [ran, own = std::make_unique<int>(number)](auto const& first, auto const&... rest) {
+            ran->add(*own);
+            if constexpr (std::is_same_v<decltype(first), link_request const&>)
+                first.refuse({.condition = condition::not_found});
+            else if constexpr (sizeof...(rest) == 0)
+                std::ignore = first.accept();
+        };
+    };
+    client::server_handlers const handlers{.on_connection = noting(1),
+                                           .on_session = noting(2),
+                                           .on_link = noting(3),
+                                           .on_closed = noting(4)};
+    listen(handlers);  // a copy
+    auto const c = connect();
+    EXPECT_THROW(std::ignore = c.begin().open_receiver("q"), boost::system::system_error);
+    c.close();
+    for (auto const number : {1, 2, 3, 4}) EXPECT_EQ(ran->next(), number);
+}
+
 }  // namespace
 }  // namespace sluice::test::listener_test

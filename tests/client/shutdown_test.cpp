@@ -1,5 +1,4 @@
 // Closing stops handlers from starting, and waits for those that are running.
-#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 #include "support/numbered.hpp"
 
@@ -13,6 +12,8 @@
 #include <boost/asio/detached.hpp>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+
+#include <latch>
 
 namespace sluice::test::shutdown_test {
 namespace {
@@ -88,7 +89,7 @@ TEST(Shutdown, ARunningHandlerFinishesAndSettlesAndNoOtherStarts)
 
 TEST(Shutdown, AHandlerThatIsQueuedBehindAnotherDoesNotStart)
 {
-    latch closed{1};
+    std::latch closed{1};
     worker work;
     node_rig rig;
     auto const from = rig.prefetched("q", 1);
@@ -138,7 +139,7 @@ TEST(Shutdown, AHandlerThatStartsAnAsynchronousCloseCanStillSettle)
 
 TEST(Shutdown, DestroyingTheLastHandleStopsTheHandler)
 {
-    latch dropped{1};
+    std::latch dropped{1};
     std::atomic<int> calls{0};
     node_rig rig;
     auto from = rig.prefetched("q", 50);
@@ -183,8 +184,8 @@ TEST(Shutdown, AHandlerOfSeveralSecondsIsWaitedFor)
 
 TEST(Shutdown, TheTimeoutEndsTheWaitWithAnErrorInTheLog)
 {
-    latch started{1};
-    latch closed{1};
+    std::latch started{1};
+    std::latch closed{1};
     node_rig rig;
     client::receiver_options brief;
     brief.timeout = 2s;
@@ -203,8 +204,8 @@ TEST(Shutdown, TheTimeoutEndsTheWaitWithAnErrorInTheLog)
 
 TEST(Shutdown, StopFailsIfAHandlerThatHasSettledOutlastsIt)
 {
-    latch settled{1};
-    latch stopped{1};
+    std::latch settled{1};
+    std::latch stopped{1};
     node_rig rig;
     auto const from = rig.prefetched("q", 1);
     from.on_message([&](client::delivery const& d) {
@@ -220,8 +221,8 @@ TEST(Shutdown, StopFailsIfAHandlerThatHasSettledOutlastsIt)
 
 TEST(Shutdown, StopFailsIfAHandlerOutlastsItAfterTheConnectionHasEnded)
 {
-    latch started{2};
-    latch stopped{1};
+    std::latch started{2};
+    std::latch stopped{1};
     node_rig rig;
     auto const work = [&] {
         started.count_down();
@@ -262,7 +263,7 @@ TEST(Shutdown, AHandlerThatAwaitsItsOwnStopDoesNotFailIt)
 
 TEST(Shutdown, StopWaitsForAHandlerThatHasSettledAlready)
 {
-    latch settled{1};
+    std::latch settled{1};
     std::atomic<bool> returned{false};
     node_rig rig;
     auto const from = rig.prefetched("q", 1);
@@ -284,7 +285,7 @@ TEST(Shutdown, AHandlerThatIsBlockedInACallIsAbortedAfterAMoment)
          std::vector<call>{[](auto const& empty) { empty.receive(); },
                            [](auto const& empty) { empty.async_receive(asio::use_future).get(); },
                            [](auto const& empty) { std::ignore = empty.detached().next(); }}) {
-        latch started{1};
+        std::latch started{1};
         std::atomic<bool> returned{false};
         node_rig rig;
         auto const empty = rig.session.open_receiver("empty");
@@ -305,7 +306,7 @@ TEST(Shutdown, AHandlerThatIsBlockedInACallIsAbortedAfterAMoment)
 
 TEST(Shutdown, ACallThatTheCloseDoesNotAbortGoesOnAndIsLogged)
 {
-    latch started{1};
+    std::latch started{1};
     std::promise<std::string> received;
     node_rig rig;
     auto const other = rig.session.open_receiver("other");
@@ -323,8 +324,8 @@ TEST(Shutdown, ACallThatTheCloseDoesNotAbortGoesOnAndIsLogged)
 
 TEST(Shutdown, CancellingACloseEndsItsWaitForAHandler)
 {
-    latch started{1};
-    latch done{1};
+    std::latch started{1};
+    std::latch done{1};
     node_rig rig;
     auto const from = rig.prefetched("q", 1);
     from.on_message([&](client::delivery const&) {
@@ -392,7 +393,7 @@ TEST(Shutdown, AStoppedListenerStartsNoHandlerForARequest)
 
 TEST(Shutdown, AResponderServesNothingAfterItsLastHandle)
 {
-    latch dropped{1};
+    std::latch dropped{1};
     std::atomic<int> calls{0};
     node_rig rig;
     auto const asking = client::requester::open(rig.connection.begin(), "prices");

@@ -7,8 +7,6 @@
 
 #include <gtest/gtest.h>
 
-#ifdef __cpp_lib_jthread
-
 namespace sluice::test::stop_token_test {
 namespace {
 
@@ -172,5 +170,3 @@ TEST(StopToken, EndsAConnectAndABegin)
 
 }  // namespace
 }  // namespace sluice::test::stop_token_test
-
-#endif

@@ -1,10 +1,11 @@
 // A transaction takes effect whole or not at all.
 #include "support/held_thread.hpp"
-#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 #include <gtest/gtest.h>
+
+#include <latch>
 
 namespace sluice::test::whole_transactions_test {
 namespace {
@@ -139,7 +140,7 @@ TEST_F(WholeTransaction, CommitsAfterTheApplicationHasSeenThatASendNeverWentOut)
 {
     EXPECT_EQ(get(in_background([&] { to.send("\xff", tx.posting()); })).code,
               error::invalid_argument);
-    latch seen{1};
+    std::latch seen{1};
     to.async_send("\xff", tx.posting(),
                   [&](error_code, client::outcome const&) { seen.count_down(); });
     seen.wait();

@@ -115,6 +115,20 @@ TEST(Dispatcher, DeliversToAListenerInOrderAndAccepts)
     EXPECT_EQ(r.content("q"), numbers{});
 }
 
+TEST(Dispatcher, TakesAMoveOnlyListener)
+{
+    rig r;
+    r.send("q", 1, 3);
+    log seen;
+    dispatch::dispatcher d{r.session};
+    d.register_consumer(r.receiver("q"), {},
+                        [&, own = std::make_unique<int>(0)](client::delivery const&) {
+                            seen.add(++*own);
+                        });
+    d.start();
+    EXPECT_EQ(seen.until(3), from_to(1, 3));
+}
+
 TEST(Dispatcher, ConsumersTakeTurns)
 {
     rig r;

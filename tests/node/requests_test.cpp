@@ -220,5 +220,24 @@ TEST(Requests, MayBlockInAHandlerOfTheSameSession)
     EXPECT_EQ(got.get_future().get(), "zz");
 }
 
+TEST(Requests, AreServedByAMoveOnlyFunction)
+{
+    rig const r;
+    auto const serving = responder::open(
+        r.session(), "q",
+        [own = std::make_unique<std::string>("mine")](message const&) { return message{*own}; });
+    EXPECT_EQ(requester::open(r.session(), "q").request(message{"x"}).body_text(), "mine");
+}
+
+TEST(Requests, AreServedByAMoveOnlyHandler)
+{
+    rig const r;
+    auto serve = [own = std::make_unique<std::string>("mine")](
+                     client::incoming_request const& asked) { asked.reply(message{*own}); };
+    auto const serving =
+        responder::async_open(r.session(), "q", std::move(serve), {}, boost::asio::use_future).get();
+    EXPECT_EQ(requester::open(r.session(), "q").request(message{"x"}).body_text(), "mine");
+}
+
 }  // namespace
 }  // namespace sluice::test::requests_test

@@ -62,9 +62,7 @@ TEST_F(RabbitMqManagement, RefusesOtherBrokers)
     EXPECT_THAT(text_of(error::precondition_failed, [&] { management::open(other); }),
                 HasSubstr("RabbitMQ 3.13.7"));
     EXPECT_THAT(text_of(error::precondition_failed,
-                        [&] {
-                            token_renewal{other, [] { return access_token{}; }};
-                        }),
+                        [&] { token_renewal{other, [] { return access_token{}; }}; }),
                 HasSubstr("needs RabbitMQ 4"));
 }
 
@@ -119,7 +117,6 @@ TEST_F(RabbitMqManagement, ACancelledCallCompletesOnItsHandlersExecutor)
                 HasSubstr("inspect the queue 'q'"));
 }
 
-#ifdef __cpp_lib_jthread
 TEST_F(RabbitMqManagement, UntilStoppedBlocksACallUntilItsResultOrAStop)
 {
     broker.plan("GET /queues/q", "");
@@ -135,7 +132,6 @@ TEST_F(RabbitMqManagement, UntilStoppedBlocksACallUntilItsResultOrAStop)
                 HasSubstr("a stop was requested"));
     EXPECT_EQ(admin.async_purge_queue("q", client::until_stopped{}), 3u);
 }
-#endif
 
 TEST_F(RabbitMqManagement, WorksAgainAfterATimeoutThatRevealsNoToken)
 {
@@ -325,9 +321,8 @@ TEST_F(RabbitMqManagement, TokenRenewalEndsWithItsHandle)
     auto released = std::make_shared<std::promise<void>>();
     auto const gone = released->get_future();
     {
-        token_renewal const renewal{connection, [held = std::move(released)] {
-                                        return access_token{"t", 24h};
-                                    }};
+        token_renewal const renewal{
+            connection, [held = std::move(released)] { return access_token{"t", 24h}; }};
         broker.requests(1);
     }
     EXPECT_EQ(gone.wait_for(60s), std::future_status::ready);  // a broken promise

@@ -239,7 +239,6 @@ public:
 
     std::shared_ptr<detail::channel_core> const& core() const noexcept { return core_; }
 
-#ifdef __cpp_lib_jthread
     // ---- blocking calls that a stop request cancels
 
     template <detail::stop_token Stop>
@@ -323,7 +322,6 @@ public:
     {
         return state(std::move(request)).size;
     }
-#endif
 
 private:
     using how = channel_protocol::ending;

@@ -7,16 +7,13 @@
 #include <boost/describe.hpp>
 #include <boost/json.hpp>
 
+#include <span>
 #include <string>
 #include <string_view>
 
 namespace sluice::channels {
 
 namespace detail {
-
-/// Not inlined into the caller: g++ 12 takes an insertion at the end of an empty vector for an
-/// overflow there.
-SLUICE_EXPORT void append_octets(bytes& to, void const* from, std::size_t size);
 
 SLUICE_EXPORT void append_json(bytes& to, boost::json::value const& value);
 SLUICE_EXPORT boost::json::value read_json(bytes_view octets);
@@ -54,7 +51,7 @@ struct codec<bytes> {
     static constexpr std::string_view name = "bytes";
     static void encode(bytes const& value, bytes& out)
     {
-        detail::append_octets(out, value.data(), value.size());
+        out.append_range(value);
     }
     static bytes decode(bytes_view octets) { return {octets.begin(), octets.end()}; }
 };
@@ -65,7 +62,7 @@ struct codec<std::string> {
     static constexpr std::string_view name = "text";
     static void encode(std::string const& value, bytes& out)
     {
-        detail::append_octets(out, value.data(), value.size());
+        out.append_range(std::as_bytes(std::span{value}));
     }
     static std::string decode(bytes_view octets)
     {

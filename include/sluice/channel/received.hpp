@@ -60,7 +60,6 @@ public:
         return async_answer(dead_letter, std::move(why), std::forward<Token>(token));
     }
 
-#ifdef __cpp_lib_jthread
     /// Blocking, until a stop is requested. A stop before the call leaves the value unsettled.
     template <detail::stop_token Stop>
     void ack(Stop stop)
@@ -82,7 +81,6 @@ public:
     {
         async_reject(std::move(why), detail::until_stopped{std::move(stop)});
     }
-#endif
 
 private:
     using verdict = channel_protocol::verdict;
@@ -101,7 +99,6 @@ private:
         detail::wait(starter(what, std::move(why)),
                      [](client::error_code&, detail::raw_answer&) {});
     }
-#ifdef __cpp_lib_jthread
     /// Keeps the value if a stop was requested before the call.
     void async_answer(verdict what, std::string why, detail::until_stopped token)
     {
@@ -110,7 +107,6 @@ private:
             [&](detail::raw_reply r) { starter(what, std::move(why))(std::move(r)); },
             [](client::error_code&, detail::raw_answer&) {});
     }
-#endif
     template <class Token>
     auto async_answer(verdict what, std::string why, Token&& token)
     {

@@ -214,14 +214,12 @@ public:
 
     /// Blocking. @throws boost::system::system_error, and what a handler throws
     selected<Cases...> wait() { return wait_with(detail::blocking{}); }
-#ifdef __cpp_lib_jthread
     /// A stop request cancels the select.
     template <detail::stop_token Stop>
     selected<Cases...> wait(Stop stop)
     {
         return wait_with(detail::until_stopped{std::move(stop)});
     }
-#endif
 
 private:
     using tuple = std::tuple<Cases...>;
@@ -359,13 +357,11 @@ public:
                             });
     }
     std::size_t wait() { return wait_with(detail::blocking{}); }
-#ifdef __cpp_lib_jthread
     template <detail::stop_token Stop>
     std::size_t wait(Stop stop)
     {
         return wait_with(detail::until_stopped{std::move(stop)});
     }
-#endif
 
 private:
     template <class Token>
@@ -399,8 +395,6 @@ private:
 ///         sluice::on_recv(jobs, [&](std::optional<job> j) { ... }),
 ///         sluice::on_send(results, r, [&] { ... }),
 ///         sluice::otherwise([&] { ... }));
-///
-/// With g++ 12 lambdas in a `co_await` capture by reference only: it destroys others twice.
 template <class... Cases>
 auto select(Cases... cases)
 {

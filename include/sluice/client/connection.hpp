@@ -88,7 +88,6 @@ public:
                                                      std::forward<Token>(token));
     }
 
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling the asynchronous form.
     /// @param address a string or a typed_address
     template <class Address, detail::stop_token Stop>
@@ -118,7 +117,6 @@ public:
     {
         return async_begin(std::move(options), detail::stopped_by(std::move(stop)));
     }
-#endif
 
     /// Runs `handler` for each message from `address`, until the result is stopped or destroyed. A
     /// handler that returns accepts its message, unless it has settled it; one that throws is
@@ -132,9 +130,9 @@ public:
         set_source(options.receiver.source, std::move(address));
         return detail::initiate<consumer>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, h = detail::as_consumer_handler(std::move(handler)),
-             o = std::move(options)](auto r) mutable {
-                self.start_consume(std::move(h), std::move(o), std::move(r));
+            [self = *this, h = std::move(handler), o = std::move(options)](auto r) mutable {
+                self.start_consume(detail::as_consumer_handler(std::move(h)), std::move(o),
+                                   std::move(r));
             });
     }
     /// Blocking. @throws boost::system::system_error

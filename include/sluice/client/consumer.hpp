@@ -1,6 +1,7 @@
 // A receiver with a pool of workers, retries and graceful shutdown.
 #pragma once
 
+#include <sluice/client/detail/handler.hpp>
 #include <sluice/client/session.hpp>
 #include <sluice/export.hpp>
 
@@ -61,8 +62,8 @@ struct consumer_counters : receiver_counters {
 
 namespace detail {
 
-using consumer_function = std::function<void(delivery const&)>;
-using consumer_coroutine = std::function<boost::asio::awaitable<void>(delivery const&)>;
+using consumer_function = unique_handler<void(delivery const&)>;
+using consumer_coroutine = unique_handler<boost::asio::awaitable<void>(delivery const&)>;
 using consumer_handler = std::variant<consumer_function, consumer_coroutine>;
 
 /// @tparam Result a parameter, so that only programs with a consumer compile the variant

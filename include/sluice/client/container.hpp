@@ -26,7 +26,7 @@ public:
     /// @throws boost::system::system_error with error::invalid_argument: an id that is not UTF-8
     SLUICE_DETAIL_ABI_TAG explicit container(container_options options = {});
     SLUICE_DETAIL_ABI_TAG explicit container(std::string id);
-    /// For `container c{{.io_executor = e}}`, which g++ 12 otherwise finds ambiguous.
+    /// For `container c{{}}`, which is otherwise ambiguous.
     /// @throws boost::system::system_error with error::invalid_argument unless there is one element
     SLUICE_DETAIL_ABI_TAG explicit container(std::initializer_list<container_options> one);
     ~container();
@@ -73,7 +73,6 @@ public:
     }
     /// Blocking. @throws boost::system::system_error
     connection connect(std::string url, connection_options options = {});
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_connect().
     template <detail::stop_token Stop>
     connection connect(std::string url, connection_options options, Stop stop)
@@ -86,7 +85,6 @@ public:
     {
         return connect(std::move(url), connection_options{}, std::move(stop));
     }
-#endif
 
     /// Takes connections in at `host`:`port` (0: any port that is free) until the listener's last
     /// handle goes or it is closed. See listener.hpp.

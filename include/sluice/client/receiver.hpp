@@ -3,6 +3,7 @@
 
 #include <sluice/client/counters.hpp>
 #include <sluice/client/delivery.hpp>
+#include <sluice/client/detail/handler.hpp>
 #include <sluice/client/detail/reply.hpp>
 #include <sluice/client/notifications.hpp>
 #include <sluice/client/options.hpp>
@@ -51,7 +52,6 @@ public:
     }
     /// Blocking. @throws boost::system::system_error
     delivery receive(milliseconds timeout = no_timeout) const;
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_receive().
     template <detail::stop_token Stop>
     delivery receive(milliseconds timeout, Stop stop) const
@@ -63,7 +63,6 @@ public:
     {
         return receive(no_timeout, std::move(stop));
     }
-#endif
     /// The next delivery if one has arrived, else an invalid one. On Service Bus, it can block for
     /// the answer time; see async_receive().
     delivery try_receive() const;
@@ -108,26 +107,24 @@ public:
     }
     std::vector<delivery> receive_batch(std::size_t count_max,
                                         milliseconds timeout = no_timeout) const;
-#ifdef __cpp_lib_jthread
     template <detail::stop_token Stop>
     std::vector<delivery> receive_batch(std::size_t count_max, milliseconds timeout,
                                         Stop stop) const
     {
         return async_receive_batch(count_max, timeout, detail::stopped_by(std::move(stop)));
     }
-#endif
 
     /// From now on `handler` gets each delivery, one after the other, on the session's executor. An
-    /// empty handler ends that.
+    /// empty handler ends that. It may be move-only.
     ///
     /// A handler may call anything from within: set another handler, close anything, drop the last
     /// handle. What it throws goes to container_options::on_exception; the delivery, unless
     /// settled, is handed out again after a pause (receiver_options::failure_backoff_max).
     /// A delivery that it drops without an outcome is released after a backoff.
-    void on_message(std::function<void(delivery)> handler) const&;
+    void on_message(detail::unique_handler<void(delivery)> handler) const&;
     /// On a temporary that is the only handle, the link stays open until its session or connection
     /// is closed.
-    void on_message(std::function<void(delivery)> handler) const&&;
+    void on_message(detail::unique_handler<void(delivery)> handler) const&&;
 
     /// Manual credit: lets the peer send `more` further messages, and turns the automatic window
     /// off. It returns at once. Any credit or window above 2^31 - 1 is lowered to that value.

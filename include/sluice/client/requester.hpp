@@ -86,7 +86,6 @@ public:
         address.apply_to(options.sender.target);
         return open(on, std::move(address.name), std::move(options));
     }
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_open().
     template <class Address, detail::stop_token Stop>
     static requester open(session const& on, Address&& address, requester_options options,
@@ -95,7 +94,6 @@ public:
         return async_open(on, std::forward<Address>(address), std::move(options),
                           detail::stopped_by(std::move(stop)));
     }
-#endif
 
     /// Sends `m` and completes with the message that answers it. Sets its reply-to. A missing
     /// message-id is generated, and a missing correlation-id is set to the message-id. The reply's
@@ -128,7 +126,6 @@ public:
             start_request(std::move(m), timeout, std::move(r));
         });
     }
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_request().
     template <detail::stop_token Stop>
     message request(message m, milliseconds timeout, Stop stop) const
@@ -140,7 +137,6 @@ public:
     {
         return request(std::move(m), milliseconds{0}, std::move(stop));
     }
-#endif
 
     /// The address that replies are sent to, as of now.
     std::string reply_address() const;

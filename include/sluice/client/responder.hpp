@@ -2,6 +2,7 @@
 // asks for it.
 #pragma once
 
+#include <sluice/client/detail/handler.hpp>
 #include <sluice/client/session.hpp>
 #include <sluice/export.hpp>
 
@@ -49,6 +50,11 @@ private:
     std::shared_ptr<state> state_;
 };
 
+namespace detail {
+using request_handler = unique_handler<void(incoming_request)>;
+using request_function = unique_handler<sluice::message(sluice::message const&)>;
+}  // namespace detail
+
 /// Serves requests from one address. A handle; copies refer to the same one. Thread-safe. Once the
 /// last handle is gone it takes no more requests.
 ///
@@ -70,10 +76,11 @@ public:
 
     /// Attaches both links; the peer has to have an anonymous relay (a target without an address)
     /// unless responder_options::replies is set. Blocking. @throws boost::system::system_error
-    [[nodiscard]] static responder open(session const& on, std::string const& address, handler h,
-                          responder_options options = {});
-    [[nodiscard]] static responder open(session const& on, std::string const& address, function f,
-                          responder_options options = {});
+    /// Takes any callable with the signature of `handler` or `function`, also a move-only one.
+    [[nodiscard]] static responder open(session const& on, std::string const& address,
+                          detail::request_handler h, responder_options options = {});
+    [[nodiscard]] static responder open(session const& on, std::string const& address,
+                          detail::request_function f, responder_options options = {});
 
     /// The asynchronous form; `serve` is a `handler` or a `function`. Cancelling detaches what was
     /// attached.
@@ -83,9 +90,9 @@ public:
     {
         return detail::initiate<responder>(
             on.get_executor(), std::forward<Token>(token),
-            [on, a = std::move(address), h = as_handler(std::move(serve)),
+            [on, a = std::move(address), h = std::move(serve),
              o = std::move(options)](detail::reply_ptr<responder> r) mutable {
-                start_open(on, std::move(a), std::move(h), std::move(o), std::move(r));
+                start_open(on, std::move(a), as_handler(std::move(h)), std::move(o), std::move(r));
             });
     }
     /// The same for queue_address() and topic_address().
@@ -104,7 +111,6 @@ public:
         address.apply_to(options.receiver.source);
         return open(on, address.name, std::move(serve), std::move(options));
     }
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_open().
     template <class Address, class Serve, detail::stop_token Stop>
     [[nodiscard]] static responder open(session const& on, Address&& address, Serve serve,
@@ -113,7 +119,6 @@ public:
         return async_open(on, std::forward<Address>(address), std::move(serve), std::move(options),
                           detail::stopped_by(std::move(stop)));
     }
-#endif
 
     std::uint64_t served() const noexcept;
     /// Replies that the peer did not accept, for example because the requester is gone.
@@ -145,9 +150,9 @@ public:
     executor get_executor() const;
 
 private:
-    static handler as_handler(handler h) { return h; }
-    static handler as_handler(function f);
-    static void start_open(session const& on, std::string address, handler h,
+    static detail::request_handler as_handler(detail::request_handler h) { return h; }
+    static detail::request_handler as_handler(detail::request_function f);
+    static void start_open(session const& on, std::string address, detail::request_handler h,
                            responder_options options, detail::reply_ptr<responder> r);
     void start_stop(milliseconds timeout, detail::reply_ptr<> r) const;
 

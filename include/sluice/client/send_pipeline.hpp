@@ -87,7 +87,6 @@ public:
     /// Blocks until no message is in flight. Check the result: a failed message does not throw.
     [[nodiscard]] flush_result flush() const;
 
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request ends only the wait: the message stays queued, unless the stop was
     /// requested before the call. flush() counts the messages that were queued.
     template <class Message, detail::stop_token Stop>
@@ -101,7 +100,6 @@ public:
     {
         return async_flush(detail::stopped_by(std::move(stop)));
     }
-#endif
 
     executor const& get_executor() const noexcept;
 

@@ -114,7 +114,6 @@ public:
     outcome send(message const& m, send_options options = {}) const;
     /// Sends a message whose body is a string.
     outcome send(std::string_view text, send_options options = {}) const;
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_send().
     /// @param m a message, an encoded_message or a string
     template <class Message = message, detail::stop_token Stop>
@@ -128,7 +127,6 @@ public:
     {
         return send(std::forward<Message>(m), send_options{}, std::move(stop));
     }
-#endif
 
     /// As async_send, but completes with error::no_credit instead of waiting for credit or for a
     /// closed session window. Whether there is some is known on the I/O thread only, so this is

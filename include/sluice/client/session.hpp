@@ -96,7 +96,6 @@ public:
                                    std::forward<Token>(token));
     }
     receiver open_receiver(typed_address address, receiver_options options = {}) const;
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling the asynchronous form.
     /// @param address a string or a typed_address
     template <class Address, detail::stop_token Stop>
@@ -121,7 +120,6 @@ public:
     {
         return open_receiver(std::forward<Address>(address), receiver_options{}, std::move(stop));
     }
-#endif
 
     /// Declares a transaction, over a link to the peer's coordinator that is opened with the first.
     /// Errors: error::link_refused with the peer's condition where it has no transactions,
@@ -137,14 +135,12 @@ public:
                                              });
     }
     [[nodiscard]] transaction begin_transaction() const;
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_begin_transaction().
     template <detail::stop_token Stop>
     [[nodiscard]] transaction begin_transaction(Stop stop) const
     {
         return async_begin_transaction(detail::stopped_by(std::move(stop)));
     }
-#endif
 
     /// Has a flow of the session sent; with `echo`, the peer answers it with one. Returns at once.
     void request_flow(bool echo = false) const;

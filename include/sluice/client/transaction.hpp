@@ -68,14 +68,12 @@ public:
             [self = *this](auto r) { self.start_discharge(false, std::move(r)); });
     }
     void commit() const;
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_commit().
     template <detail::stop_token Stop>
     void commit(Stop stop) const
     {
         async_commit(detail::stopped_by(std::move(stop)));
     }
-#endif
     /// Takes back sends that have not begun, and completes when the peer has undone it, or
     /// the control link has ended. The session's timeout and cancellation end only the wait, with
     /// error::timed_out or error::operation_aborted; the transaction still rolls back.
@@ -87,14 +85,12 @@ public:
             [self = *this](auto r) { self.start_discharge(true, std::move(r)); });
     }
     void rollback() const;
-#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_rollback().
     template <detail::stop_token Stop>
     void rollback(Stop stop) const
     {
         async_rollback(detail::stopped_by(std::move(stop)));
     }
-#endif
 
     /// Why it was rolled back or is in doubt; null before.
     failure_ptr error() const;

@@ -2,6 +2,7 @@
 // a rollback can give back everything in its order.
 #pragma once
 
+#include <sluice/client/detail/handler.hpp>
 #include <sluice/client/session.hpp>
 #include <sluice/dispatch/options.hpp>
 #include <sluice/export.hpp>
@@ -14,6 +15,7 @@ namespace sluice::dispatch {
 class dispatcher;
 
 namespace detail {
+using unique_listener = client::detail::unique_handler<void(client::delivery const&)>;
 class runner;
 struct place;
 }  // namespace detail
@@ -96,11 +98,12 @@ public:
     /// From now on the dispatcher handles the credit and the messages of `from`. With
     /// credit_window 0, nothing comes before, so the prefetch is never exceeded.
     /// @param on_message empty: the consumer takes messages with receive()
+    /// @param on_message any callable with the signature of `listener`, also a move-only one
     /// @pre `from` is of the dispatcher's session
     /// @throws error::invalid_argument for an invalid one, error::invalid_state if it is that of
     ///     another consumer, which is registered here or elsewhere
     consumer register_consumer(client::receiver from, consumer_options options = {},
-                               listener on_message = {});
+                               detail::unique_listener on_message = {});
     /// Registers one again, on its receiver or, after a loss, on a new one. It gets credit once
     /// what was on its way to it before has gone back.
     /// @throws error::invalid_state if it is registered, or the receiver is another consumer's

@@ -65,7 +65,6 @@ auto async_connect(client::container& container, std::string url, options o, Tok
         });
 }
 
-#ifdef __cpp_lib_jthread
 /// Blocking. A stop request has the effect of cancelling async_connect().
 template <client::detail::stop_token Stop>
 connection connect(client::container& container, std::string url, options o, Stop stop)
@@ -73,6 +72,5 @@ connection connect(client::container& container, std::string url, options o, Sto
     return async_connect(container, std::move(url), std::move(o),
                          client::detail::until_stopped{std::move(stop)});
 }
-#endif
 
 }  // namespace sluice::redis

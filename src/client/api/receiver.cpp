@@ -45,12 +45,12 @@ delivery receiver::try_receive() const
     }
 }
 
-void receiver::on_message(std::function<void(delivery)> handler) const&
+void receiver::on_message(detail::unique_handler<void(delivery)> handler) const&
 {
     core_->completions()->reserve_thread();
     core_->set_handler(std::move(handler));
 }
-void receiver::on_message(std::function<void(delivery)> handler) const&&
+void receiver::on_message(detail::unique_handler<void(delivery)> handler) const&&
 {
     if (!handler || core_.use_count() > 1)
         return on_message(std::move(handler));

@@ -19,7 +19,7 @@ namespace detail {
 /// Owned by the handles alone, so that the last one closes the receiver's gate.
 class responder_core {
 public:
-    responder_core(receiver requests, std::shared_ptr<reply_route> replies, responder::handler h,
+    responder_core(receiver requests, std::shared_ptr<reply_route> replies, request_handler h,
                    bool skips_expired);
 
     receiver const from;
@@ -130,7 +130,7 @@ void incoming_request::reject(amqp_error why) const
 namespace detail {
 
 responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> replies,
-                               responder::handler h, bool skips_expired)
+                               request_handler h, bool skips_expired)
     : from{std::move(requests)}, status{replies->status()}
 {
     std::shared_ptr<void> reports_end{nullptr, [to = status](void*) { to->on_handler_gone(); }};
@@ -151,14 +151,14 @@ responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> r
 
 }  // namespace detail
 
-responder responder::open(session const& on, std::string const& address, handler h,
+responder responder::open(session const& on, std::string const& address, detail::request_handler h,
                           responder_options options)
 {
     return detail::wait_for<responder>(
         [&](auto r) { start_open(on, address, std::move(h), std::move(options), std::move(r)); });
 }
 
-void responder::start_open(session const& on, std::string address, handler h,
+void responder::start_open(session const& on, std::string address, detail::request_handler h,
                            responder_options options, detail::reply_ptr<responder> r)
 {
     auto const cancelling = detail::step_canceller::of(r.get(), true);
@@ -200,13 +200,13 @@ void responder::start_open(session const& on, std::string address, handler h,
                     detail::continue_with<sender>(std::move(open_receiver), cancelling));
 }
 
-responder responder::open(session const& on, std::string const& address, function f,
-                          responder_options options)
+responder responder::open(session const& on, std::string const& address,
+                          detail::request_function f, responder_options options)
 {
     return open(on, address, as_handler(std::move(f)), std::move(options));
 }
 
-responder::handler responder::as_handler(function f)
+detail::request_handler responder::as_handler(detail::request_function f)
 {
     return [f = std::move(f)](incoming_request const& r) {
         std::string cause;

@@ -770,7 +770,7 @@ void receiver_core::queue_handler()
                            handler_entry_.for_queue(self(), lane), handler_entry_.followed);
 }
 
-void receiver_core::set_handler(std::function<void(client::delivery)> handler,
+void receiver_core::set_handler(unique_handler<void(client::delivery)> handler,
                                 std::shared_ptr<handler_lane> lane)
 {
     auto next =

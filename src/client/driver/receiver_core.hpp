@@ -40,7 +40,7 @@ public:
     /// @param fills_batch the caller has a message already, and does not wait for another
     client::delivery try_receive(bool fills_batch = false);
     /// @param lane where it runs; null for the session's executor
-    void set_handler(std::function<void(client::delivery)> handler,
+    void set_handler(unique_handler<void(client::delivery)> handler,
                      std::shared_ptr<handler_lane> lane = nullptr);
     std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
     static std::shared_ptr<gate> handlers_of(client::receiver const& r) { return r.core_->gate_; }

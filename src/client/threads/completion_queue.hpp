@@ -146,7 +146,6 @@ void let_go_at(boost::asio::any_io_executor const& there, T&&... what) noexcept
     if (!(static_cast<bool>(what) || ...))
         return;
     try {
-        // libc++ copies a small std::function when it is moved. No copy may outlive the post.
         auto held = std::make_unique<std::tuple<T...>>(std::exchange(what, {})...);
         boost::asio::post(there, [held = std::move(held)] {});
     } catch (std::exception const&) {  // no memory, or no thread: then here

@@ -7,8 +7,6 @@
 #include <charconv>
 #include <cmath>
 #include <limits>
-#include <locale>
-#include <sstream>
 
 namespace sluice::node::detail {
 namespace {
@@ -60,15 +58,32 @@ bool parse_integer(std::string_view text, bool negated, std::int64_t& out)
     return failed == std::errc{} && stop == text.data() + text.size() && in_range;
 }
 
-/// Uses a stream because not every standard library has from_chars for floating point.
-bool parse_real(std::string text, double& out)
+/// Tells an underflow from an overflow, for which from_chars has the same error.
+/// @pre `text` is a well-formed number that is out of range
+bool is_too_small(std::string_view text)
+{
+    auto const digits = text.substr(0, text.find('E'));
+    auto const magnitude = static_cast<std::int64_t>(std::min(digits.find('.'), digits.size()))
+                           - static_cast<std::int64_t>(digits.find_first_not_of("0."));
+    auto power = text.substr(std::min(digits.size() + 1, text.size()));
+    if (power.starts_with('+'))
+        power.remove_prefix(1);
+    std::int64_t exponent = 0;
+    auto const read = std::from_chars(power.data(), power.data() + power.size(), exponent);
+    return read.ec == std::errc::result_out_of_range ? power.starts_with('-')
+                                                     : exponent < -magnitude;
+}
+
+/// A number that is too small for a double is zero.
+bool parse_real(std::string_view text, double& out)
 {
     auto const single = text.ends_with('F');
     if (single || text.ends_with('D'))
-        text.pop_back();
-    std::istringstream in{text};
-    in.imbue(std::locale::classic());
-    if (!(in >> out) || !in.eof() || (single && out > std::numeric_limits<float>::max()))
+        text.remove_suffix(1);
+    out = 0;
+    auto const [stop, failed] = std::from_chars(text.data(), text.data() + text.size(), out);
+    if (stop != text.data() + text.size() || (failed != std::errc{} && !is_too_small(text))
+        || (single && out > std::numeric_limits<float>::max()))
         return false;
     if (single)
         out = static_cast<float>(out);

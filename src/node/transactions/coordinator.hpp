@@ -1,7 +1,6 @@
 // The coordinator's end of a controller link: transactions declared and discharged. [4.2, 4.3]
 #pragma once
 
-#include "node/bytes_less.hpp"
 #include "node/node_link.hpp"
 
 #include <sluice/codec/types.hpp>
@@ -34,7 +33,7 @@ private:
 
     engine::receiver& receiver_;
     bool can_reject_;
-    std::set<bytes, bytes_less> open_;
+    std::set<bytes> open_;
     // Commits whose messages wait for room. The link's credit bounds them.
     std::vector<std::pair<engine::incoming_delivery*, bytes>> postponed_;
 };

@@ -106,7 +106,6 @@ template <class Token, class Signature>
 concept token_for = std::same_as<std::remove_cvref_t<Token>, client::until_stopped>
                     || boost::asio::completion_token_for<Token, Signature>;
 
-#ifdef __cpp_lib_jthread
 using client::detail::stop_token;
 using client::detail::until_stopped;
 
@@ -118,7 +117,6 @@ auto call(client::executor const& ex, until_stopped token, Start start, Convert 
         client::detail::initiate<raw_answer>(ex, std::move(token), std::move(start)),
         std::move(convert));
 }
-#endif
 
 /// Decodes the value at `i`. If that fails, the value becomes a dead letter, and `raw` describes
 /// the failure. `told` says that the caller learns of it now.

@@ -26,13 +26,9 @@
 #include <concepts>
 #include <cstdint>
 #include <optional>
+#include <stop_token>
 #include <tuple>
 #include <utility>
-#include <version>
-
-#ifdef __cpp_lib_jthread
-#include <stop_token>
-#endif
 
 // These are slow to compile, but declarations would miss Asio's optional version namespace,
 // and clash with the alias that it has for the Networking TS.
@@ -57,16 +53,12 @@ using executor = boost::asio::strand<boost::asio::any_io_executor>;
 /// The completion token of an asynchronous call that is given none.
 using default_token = boost::asio::use_awaitable_t<>;
 
-#ifdef __cpp_lib_jthread
 /// A completion token that makes an `async_` function block, and return its result or throw.
 /// A stop request cancels the call. If the stop came first, the call does not start and throws
 /// error::operation_aborted.
 struct until_stopped {
     std::stop_token stop;
 };
-#else
-struct until_stopped;
-#endif
 
 namespace detail {
 
@@ -665,8 +657,6 @@ auto wait_for(Start start)
     return answer.get();
 }
 
-#ifdef __cpp_lib_jthread
-
 /// A parameter of this type does not match `{}`, which keeps calls like `send(m, {})` unambiguous.
 template <class T>
 concept stop_token = std::same_as<T, std::stop_token>;
@@ -705,8 +695,6 @@ auto initiate(executor const&, until_stopped token, Start start)
     std::stop_callback const on_stop{token.stop, [&] { answer.cancel(); }};
     return answer.get();
 }
-
-#endif
 
 }  // namespace detail
 }  // namespace sluice::client

@@ -228,7 +228,7 @@ T run_to_completion(boost::asio::io_context& here, composed<T> work,
         return std::move(*result);
 }
 
-#if defined(__cpp_lib_jthread) && defined(__cpp_exceptions)
+#ifdef __cpp_exceptions
 template <class T>
 T spawn(executor const&, composed<T> work, until_stopped token)
 {

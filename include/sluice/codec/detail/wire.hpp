@@ -6,7 +6,6 @@
 #include <sluice/export.hpp>
 
 #include <bit>
-#include <cstdlib>
 #include <cstring>
 #include <string_view>
 
@@ -32,23 +31,10 @@ inline std::uint8_t octet(std::byte const* p) noexcept { return std::to_integer<
 template <class Unsigned>
 [[gnu::always_inline]] inline Unsigned big_endian(Unsigned v) noexcept
 {
-    if constexpr (std::endian::native == std::endian::big || sizeof v == 1)
+    if constexpr (std::endian::native == std::endian::big)
         return v;
-#ifdef _MSC_VER
-    else if constexpr (sizeof v == 2)
-        return _byteswap_ushort(v);
-    else if constexpr (sizeof v == 4)
-        return _byteswap_ulong(v);
     else
-        return _byteswap_uint64(v);
-#else
-    else if constexpr (sizeof v == 2)
-        return __builtin_bswap16(v);
-    else if constexpr (sizeof v == 4)
-        return __builtin_bswap32(v);
-    else
-        return __builtin_bswap64(v);
-#endif
+        return std::byteswap(v);
 }
 
 /// Big-endian in, native out.

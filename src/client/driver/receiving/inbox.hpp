@@ -5,8 +5,9 @@
 #include "client/threads/handover_list.hpp"
 #include "client/threads/short_mutex.hpp"
 
+#include <sluice/client/detail/handler.hpp>
+
 #include <deque>
-#include <functional>
 #include <mutex>
 
 namespace sluice::client::detail {
@@ -25,7 +26,7 @@ using arrivals = std::deque<arrival>;
 /// Handlers are returned to the caller and never destroyed under the lock.
 class inbox {
 public:
-    using handler = std::shared_ptr<std::function<void(client::delivery)>>;
+    using handler = std::shared_ptr<unique_handler<void(client::delivery)>>;
 
     struct level {
         std::size_t count = 0;

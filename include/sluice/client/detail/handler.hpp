@@ -1,0 +1,118 @@
+// How the library holds a user's handler, which may be move-only. Not public.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <type_traits>
+#include <utility>
+
+namespace sluice::client::detail {
+
+template <class F, template <class...> class Template>
+inline constexpr bool is_instance_of = false;
+template <class... T, template <class...> class Template>
+inline constexpr bool is_instance_of<Template<T...>, Template> = true;
+
+template <class Signature>
+class unique_handler;
+
+/// Holds any callable of this signature, and never copies it. It differs from a plain
+/// std::move_only_function in three ways:
+///  - A std::function is called directly, and an empty one makes an empty handler.
+///  - Moving it runs no code of the user's, so that may happen on an I/O thread or under a lock.
+///  - Calling an empty one throws std::bad_function_call.
+template <class Result, class... Args>
+class unique_handler<Result(Args...)> {
+public:
+    unique_handler() noexcept = default;
+    unique_handler(std::nullptr_t) noexcept {}  // NOLINT(google-explicit-constructor)
+
+    template <class F, class Callable = std::decay_t<F>>
+        requires(!std::is_same_v<Callable, unique_handler>
+                 && std::is_invocable_r_v<Result, Callable&, Args...>)
+    unique_handler(F&& f)  // NOLINT(google-explicit-constructor): as in std::function
+    {
+        if constexpr (is_instance_of<Callable, std::move_only_function>) {
+            if (!f)
+                return;
+        }
+        if constexpr (is_instance_of<Callable, std::function>)
+            function_ = std::forward<F>(f);
+        else if constexpr (std::is_trivially_copyable_v<Callable>
+                           && sizeof(Callable) <= 2 * sizeof(void*))
+            callable_ = holder{std::forward<F>(f)};
+        else
+            callable_ = holder{std::in_place_type<pinned<Callable>>, std::forward<F>(f)};
+    }
+
+    explicit operator bool() const noexcept { return callable_ || function_; }
+
+    Result operator()(Args&&... args) const
+    {
+        if (callable_) [[likely]]
+            return callable_(std::forward<Args>(args)...);
+        return function_(std::forward<Args>(args)...);
+    }
+
+private:
+    using holder = std::move_only_function<Result(Args&&...) &>;
+
+    /// Cannot be moved, so the holder keeps it on the heap.
+    template <class Callable>
+    struct pinned {
+        explicit pinned(Callable const& f) : target(f) {}
+        explicit pinned(Callable&& f) : target(std::move(f)) {}
+        pinned(pinned&&) = delete;
+
+        Result operator()(Args&&... args)
+        {
+            return std::invoke_r<Result>(target, std::forward<Args>(args)...);
+        }
+
+        Callable target;
+    };
+
+    mutable holder callable_;
+    std::function<Result(Args...)> function_;
+};
+
+template <class Signature>
+class copyable_handler;
+
+/// A std::function that also takes a move-only callable, which its copies then share. For the
+/// members of a struct that users copy.
+template <class Result, class... Args>
+class copyable_handler<Result(Args...)> : public std::function<Result(Args...)> {
+    using function = std::function<Result(Args...)>;
+
+public:
+    copyable_handler() noexcept = default;
+    copyable_handler(std::nullptr_t) noexcept {}  // NOLINT(google-explicit-constructor)
+
+    template <class F, class Callable = std::decay_t<F>>
+        requires(!std::is_same_v<Callable, copyable_handler>
+                 && std::is_invocable_r_v<Result, Callable&, Args...>)
+    copyable_handler(F&& f)  // NOLINT(google-explicit-constructor): as in std::function
+        : function(as_function(std::forward<F>(f)))
+    {
+    }
+
+private:
+    template <class F>
+    static function as_function(F&& f)
+    {
+        if constexpr (std::is_copy_constructible_v<std::decay_t<F>>) {
+            return std::forward<F>(f);
+        } else {
+            auto shared = std::make_shared<unique_handler<Result(Args...)>>(std::forward<F>(f));
+            if (!*shared)
+                return nullptr;
+            return [shared = std::move(shared)](Args&&... args) {
+                return (*shared)(std::forward<Args>(args)...);
+            };
+        }
+    }
+};
+
+}  // namespace sluice::client::detail
