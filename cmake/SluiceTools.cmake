@@ -3,7 +3,6 @@
 include_guard(GLOBAL)
 include(SluiceLayer)
 
-sluice_need(fmt SLUICE_TOOLS libfmt-dev)
 sluice_need(CLI11 SLUICE_TOOLS libcli11-dev)
 sluice_need(ZLIB SLUICE_TOOLS zlib1g-dev)
 
@@ -12,12 +11,11 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tools/*.cpp)
 list(REMOVE_ITEM sources ${command_sources})
 add_library(sluice_tools STATIC ${sources})
 target_include_directories(sluice_tools PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
-# The include directory of fmt or CLI11 can hold another Boost, with which the command would link and then crash.
+# The include directory of CLI11 can hold another Boost, with which the command would link and then crash.
 target_include_directories(sluice_tools PRIVATE ${PROJECT_BINARY_DIR}/boost_check)
 target_link_libraries(sluice_tools PUBLIC
     sluice_client sluice_node sluice_channel sluice_rabbitmq sluice_azure Boost::headers Threads::Threads
-    fmt::fmt CLI11::CLI11 ZLIB::ZLIB)
-target_compile_features(sluice_tools PUBLIC cxx_std_20)
+    CLI11::CLI11 ZLIB::ZLIB)
 set_target_properties(sluice_tools PROPERTIES CXX_EXTENSIONS OFF)
 list(LENGTH sources count)
 math(EXPR half "(${count} + 1) / 2")

@@ -1,8 +1,7 @@
 // The layout of --help.
 #include "help.hpp"
 
-#include <fmt/format.h>
-
+#include <format>
 #include <sstream>
 
 namespace sluice::tools {
@@ -38,7 +37,7 @@ std::string help_entry(std::string label, std::size_t indent, std::string const&
 std::string option_help(CLI::Option const& option)
 {
     auto const named = option.nonpositional();
-    auto label = fmt::format("  {}", option.get_name(!named, named));
+    auto label = std::format("  {}", option.get_name(!named, named));
     auto text = option.get_description();
     if (named && option.get_items_expected_max() != 0) {
         auto const type = option.get_type_name();
@@ -51,35 +50,35 @@ std::string option_help(CLI::Option const& option)
         else if (choices != std::string::npos)
             (text += ": ") += CLI::detail::find_and_replace(type.substr(choices), ",", ", ");
         if (!option.get_default_str().empty())
-            text += fmt::format(" (default: {})", option.get_default_str());
+            text += std::format(" (default: {})", option.get_default_str());
     }
     if (!option.get_envname().empty())
-        label += fmt::format(" (Env:{})", option.get_envname());
+        label += std::format(" (Env:{})", option.get_envname());
     return help_entry(label, 28, text);
 }
 
 std::string command_help(CLI::App const* app, std::string name, CLI::AppFormatMode)
 {
     auto const subcommands = app->get_subcommands({});
-    auto usage = fmt::format("Usage: {} [OPTIONS]", name);
+    auto usage = std::format("Usage: {} [OPTIONS]", name);
     std::string arguments;
     for (auto const* const option : app->get_options()) {
         if (option->nonpositional())
             continue;
         auto const word = option->get_name(true) + (option->get_expected_max() > 1 ? "..." : "");
-        usage += option->get_required() ? fmt::format(" {}", word) : fmt::format(" [{}]", word);
+        usage += option->get_required() ? std::format(" {}", word) : std::format(" [{}]", word);
         arguments += option_help(*option);
     }
     auto description = app->get_description();
     if (auto const end = description.find('\n'); end != std::string::npos)
         description.replace(end, 1, 2, '\n');
-    auto out = fmt::format("{}\n{}{}\n", help_entry("", 0, description), usage,
+    auto out = std::format("{}\n{}{}\n", help_entry("", 0, description), usage,
                            subcommands.empty()                      ? ""
                            : app->get_require_subcommand_min() == 0 ? " [SUBCOMMAND]"
                                                                     : " SUBCOMMAND");
     auto const section = [&](std::string const& title, std::string const& entries) {
         if (!title.empty() && !entries.empty())
-            out += fmt::format("\n{}:\n{}", title, entries);
+            out += std::format("\n{}:\n{}", title, entries);
     };
     section("Arguments", arguments);
     for (auto const& group : app->get_groups()) {
@@ -93,11 +92,11 @@ std::string command_help(CLI::App const* app, std::string name, CLI::AppFormatMo
     for (auto const* const sub : subcommands) {
         auto const text = sub->get_description();
         summaries +=
-            help_entry(fmt::format("  {}", sub->get_name()), 12, text.substr(0, text.find('\n')));
+            help_entry(std::format("  {}", sub->get_name()), 12, text.substr(0, text.find('\n')));
     }
     section("Subcommands", summaries);
     if (!subcommands.empty())
-        out += fmt::format("\nRun '{} SUBCOMMAND --help' for its options.\n", name);
+        out += std::format("\nRun '{} SUBCOMMAND --help' for its options.\n", name);
     if (auto const footer = app->get_footer(); !footer.empty())
         (out += '\n') += help_entry("", 0, footer);
     return out;

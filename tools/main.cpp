@@ -3,6 +3,7 @@
 #include "command.hpp"
 #include "help.hpp"
 #include "tools/audit/report/report_files.hpp"
+#include "tools/common/comma_list.hpp"
 #include "tools/common/nearest_word.hpp"
 #include "tools/common/option_text.hpp"
 #include "tools/common/plain_text.hpp"
@@ -12,12 +13,11 @@
 
 #include <sluice/version.hpp>
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
-
 #include <algorithm>
 #include <cstdio>
 #include <exception>
+#include <format>
+#include <print>
 
 namespace sluice::tools {
 namespace {
@@ -55,8 +55,8 @@ std::string unexpected_argument(CLI::App const& at, std::vector<std::string> con
     std::vector<std::string> known;
     for (auto const* const o : at.get_options()) known.push_back(o->get_name());
     auto const meant = nearest_word(name, known);
-    return fmt::format("unknown option '{}'{}", name,
-                       meant.empty() ? "" : fmt::format("; did you mean '{}'?", meant));
+    return std::format("unknown option '{}'{}", name,
+                       meant.empty() ? "" : std::format("; did you mean '{}'?", meant));
 }
 
 /// What the parser found wrong, in words that name it.
@@ -74,11 +74,11 @@ std::string fault(CLI::App const& program, CLI::App const& at, CLI::Error const&
     if (names.empty() || dynamic_cast<CLI::RequiredError const*>(&e) == nullptr)
         return what;
     if (typed.empty() || typed.front().starts_with('-'))
-        return fmt::format("a subcommand must come first: {}", fmt::join(names, ", "));
+        return std::format("a subcommand must come first: {}", comma_list(names));
     auto const meant = nearest_word(typed.front(), names);
-    return fmt::format("unknown subcommand '{}'; {}", typed.front(),
-                       meant.empty() ? fmt::format("choose from: {}", fmt::join(names, ", "))
-                                     : fmt::format("did you mean '{}'?", meant));
+    return std::format("unknown subcommand '{}'; {}", typed.front(),
+                       meant.empty() ? std::format("choose from: {}", comma_list(names))
+                                     : std::format("did you mean '{}'?", meant));
 }
 
 bool name_has(CLI::Option const& option, std::initializer_list<char const*> words)
@@ -98,7 +98,7 @@ void check_number(CLI::Option& option, bool whole)
     double const unit_ms = in_seconds ? 1000 : needs_unit ? 1 : 0;
     auto const check = [whole, unit_ms, needs_unit](std::string& text) {
         if (needs_unit && number_fault(text, false).empty())
-            return fmt::format("'{0}' needs a unit, as in {0}ms or {0}s", text);
+            return std::format("'{0}' needs a unit, as in {0}ms or {0}s", text);
         if (unit_ms != 0)
             convert_duration(text, unit_ms);
         auto const wrong = number_fault(text, whole);
@@ -176,7 +176,7 @@ int act(action const& chosen, report_files const& reports)
     } catch (std::exception const& e) {
         reports.add_error(plain_text(e));
         if (std::ferror(stdout) == 0)  // which is told at the end
-            fmt::print(stderr, "sluice: {}\n", plain_text(e));
+            std::print(stderr, "sluice: {}\n", plain_text(e));
         return could_not_run;
     }
 }
@@ -193,7 +193,7 @@ int run(int argc, char** argv)
         std::string name;
         auto const& at = innermost(*app, name);
         auto const what = safe_text(fault(*app, at, e));
-        return fmt::format("{}: {}{} '{} --help' shows the usage\n", name, what,
+        return std::format("{}: {}{} '{} --help' shows the usage\n", name, what,
                            what.ends_with('?') ? "" : ";", name);
     });
     action chosen;
@@ -209,7 +209,7 @@ int run(int argc, char** argv)
     auto const fault = output_fault();
     if (fault.empty())
         return status;
-    fmt::print(stderr, "sluice: {}\n", fault);
+    std::print(stderr, "sluice: {}\n", fault);
     if (program.got_subcommand("audit") || program.got_subcommand("probe"))  // where 1 is a finding
         return could_not_run;
     return status == 0 ? output_lost : status;

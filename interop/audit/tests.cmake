@@ -30,7 +30,7 @@ if(TARGET sluice_command)
     list(REMOVE_ITEM sources ${original})
     sluice_add_program(interop_wrong_reproducer NAME wrong_reproducer FOLDER interop
         SOURCES $<TARGET_OBJECTS:interop_reproducer> ${sources} ${PROJECT_BINARY_DIR}/${mutant}.cpp
-        LIBRARIES sluice_sluice fmt::fmt)
+        LIBRARIES sluice_sluice)
     target_include_directories(interop_wrong_reproducer PRIVATE
         ${PROJECT_SOURCE_DIR}/src ${PROJECT_SOURCE_DIR}/src/engine)
     sluice_unite(interop_wrong_reproducer 0)

@@ -7,11 +7,12 @@
 #include <sluice/codec/message_writer.hpp>
 
 #include <CLI/CLI.hpp>
-#include <fmt/format.h>
 
 #include <cstdlib>
+#include <format>
 #include <future>
 #include <map>
+#include <print>
 #include <stdexcept>
 
 namespace {
@@ -59,7 +60,7 @@ std::vector<std::string> receive_until_closed(client::receiver& r)
 void stay(client::receiver& r)
 {
     auto const texts = receive_until_closed(r);
-    require(texts.empty(), fmt::format("{} messages came, and none was sent", texts.size()));
+    require(texts.empty(), std::format("{} messages came, and none was sent", texts.size()));
 }
 
 void send_large_then_receive(client::connection& c, client::session& s)
@@ -106,7 +107,7 @@ void receive_only_good(client::connection&, client::session& s)
     auto receiver = s.open_receiver("q");
     auto const texts = receive_until_closed(receiver);
     require(texts == std::vector<std::string>{"good"},
-            fmt::format("received {} messages instead of the good one alone", texts.size()));
+            std::format("received {} messages instead of the good one alone", texts.size()));
 }
 
 void receive_eight(client::connection&, client::session& s)
@@ -116,9 +117,9 @@ void receive_eight(client::connection&, client::session& s)
     auto receiver = s.open_receiver("q", options);
     auto const texts = receive_until_closed(receiver);
     std::vector<std::string> expected;
-    for (int i = 0; i < 8; ++i) expected.push_back(fmt::format("m{}", i));
+    for (int i = 0; i < 8; ++i) expected.push_back(std::format("m{}", i));
     require(texts == expected,
-            fmt::format("received {} messages instead of m0 to m7", texts.size()));
+            std::format("received {} messages instead of m0 to m7", texts.size()));
 }
 
 void idle(client::connection&, client::session& s)
@@ -163,7 +164,7 @@ int run(std::string const& url, std::string const& scenario)
     auto session = connection.begin(options);
     scenarios.at(scenario)(connection, session);
     auto const why = session.error();
-    fmt::print("client: {}\n", why && why->code ? why->text : "done");
+    std::print("client: {}\n", why && why->code ? why->text : "done");
     return EXIT_SUCCESS;
 }
 
@@ -183,7 +184,7 @@ int main(int argc, char** argv)
     try {
         return run(url, scenario);
     } catch (std::exception const& e) {
-        fmt::print(stderr, "client: {}: {}\n", scenario, e.what());
+        std::print(stderr, "client: {}: {}\n", scenario, e.what());
         return EXIT_FAILURE;
     }
 }

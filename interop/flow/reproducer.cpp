@@ -6,14 +6,15 @@
 #include <sluice/node/node.hpp>
 
 #include <CLI/CLI.hpp>
-#include <fmt/format.h>
 #include <unistd.h>
 
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <format>
 #include <map>
 #include <optional>
+#include <print>
 
 namespace {
 
@@ -51,7 +52,7 @@ public:
                           / std::max(0.001, seconds - last_seconds_);
         last_received_ = now.received;
         last_seconds_ = seconds;
-        fmt::print("{}{:5.0f} s  {:>8} messages/s  {:>9} flows written  {:>7} flows deferred  {} "
+        std::print("{}{:5.0f} s  {:>8} messages/s  {:>9} flows written  {:>7} flows deferred  {} "
                    "stale  {}{}",
                    terminal_ ? "\r" : "", seconds, number(static_cast<std::uint64_t>(rate)),
                    number(now.flows), number(now.deferred), number(now.wire.stale_flows),
@@ -62,7 +63,7 @@ public:
     void end()
     {
         if (terminal_ && shown_)
-            fmt::print("\n");
+            std::print("\n");
         shown_ = false;
         last_received_ = 0;
         last_seconds_ = 0;
@@ -92,27 +93,27 @@ std::vector<std::string> faults(report const& r, demands const& d)
     auto const& w = r.wire;
     want(r.sent > 0, "nothing was sent");
     want(r.received + r.unread == r.sent,
-         fmt::format("{} of {} messages were not received", r.sent - r.received, r.sent));
+         std::format("{} of {} messages were not received", r.sent - r.received, r.sent));
     want(r.accepted == r.sent,
-         fmt::format("{} of {} sends were not accepted", r.sent - r.accepted, r.sent));
-    want(r.twice == 0, fmt::format("{} messages were received twice", r.twice));
-    want(r.damaged == 0, fmt::format("{} messages were damaged", r.damaged));
-    want(r.session_errors == 0, fmt::format("{} sessions ended with an error", r.session_errors));
-    want(w.stale_flows == 0, fmt::format("{} flows were stale", w.stale_flows));
+         std::format("{} of {} sends were not accepted", r.sent - r.accepted, r.sent));
+    want(r.twice == 0, std::format("{} messages were received twice", r.twice));
+    want(r.damaged == 0, std::format("{} messages were damaged", r.damaged));
+    want(r.session_errors == 0, std::format("{} sessions ended with an error", r.session_errors));
+    want(w.stale_flows == 0, std::format("{} flows were stale", w.stale_flows));
     want(w.client_violations == 0,
-         fmt::format("{} breaches of the standard on the wire", w.client_violations));
-    want(w.unchecked == 0, fmt::format("{} frames on the wire could not be checked", w.unchecked));
+         std::format("{} breaches of the standard on the wire", w.client_violations));
+    want(w.unchecked == 0, std::format("{} frames on the wire could not be checked", w.unchecked));
     want(w.connections == 1,
-         fmt::format("the auditor saw {} connections instead of 1", w.connections));
+         std::format("the auditor saw {} connections instead of 1", w.connections));
     want(w.flows == r.flows,
-         fmt::format("counted {} flows, but {} were on the wire", r.flows, w.flows));
+         std::format("counted {} flows, but {} were on the wire", r.flows, w.flows));
     want(w.transfers == r.transfers,
-         fmt::format("counted {} transfer frames, but {} were on the wire", r.transfers,
+         std::format("counted {} transfer frames, but {} were on the wire", r.transfers,
                      w.transfers));
     want(r.transfers >= d.transfers_min,
-         fmt::format("{} transfer frames instead of {} or more", r.transfers, d.transfers_min));
+         std::format("{} transfer frames instead of {} or more", r.transfers, d.transfers_min));
     want(r.flows >= d.flows_min,
-         fmt::format("{} flows instead of {} or more", r.flows, d.flows_min));
+         std::format("{} flows instead of {} or more", r.flows, d.flows_min));
     want(!d.wrap || r.wraps > 0, "next-outgoing-id did not wrap");
     want(!d.deferred || r.deferred > 0, "no flow was deferred");
     return out;
@@ -136,16 +137,16 @@ void print_table(report const& r)
 {
     auto const row = [](std::string_view name, std::uint64_t value,
                         std::string const& remark = {}) {
-        fmt::print("  {:<16}{:>14}{}{}\n", name, number(value), remark.empty() ? "" : "   ",
+        std::print("  {:<16}{:>14}{}{}\n", name, number(value), remark.empty() ? "" : "   ",
                    remark);
     };
-    fmt::print("\n");
+    std::print("\n");
     row("sent", r.sent,
-        fmt::format("in {:.1f} s, {} messages/s", r.seconds,
+        std::format("in {:.1f} s, {} messages/s", r.seconds,
                     number(static_cast<std::uint64_t>(static_cast<double>(r.sent) / r.seconds))));
     row("received", r.received,
         r.twice + r.damaged == 0 ? "each of them once"
-                                 : fmt::format("{} twice, {} damaged", r.twice, r.damaged));
+                                 : std::format("{} twice, {} damaged", r.twice, r.damaged));
     if (r.unread > 0)
         row("unread", r.unread, "not waited for after the interrupt");
     row("accepted", r.accepted);
@@ -156,7 +157,7 @@ void print_table(report const& r)
             ? "asked for while a transfer frame was being written"
             : "only streamed bodies make flows wait: try --body streamed --extra-flows 2000");
     row("stale flows", r.wire.stale_flows,
-        fmt::format("of {} that were checked on the wire", number(r.wire.flows)));
+        std::format("of {} that were checked on the wire", number(r.wire.flows)));
     row("session errors", r.session_errors);
     row("wraps", r.wraps, "of next-outgoing-id past 4,294,967,295");
     row("findings", r.wire.findings, "of the auditor, both sides");
@@ -168,11 +169,11 @@ bool run_once(plan p, demands const& d, unsigned index, unsigned runs, live_line
 {
     if (p.address.empty())
         p.address =
-            fmt::format("test.{:08x}{:08x}", std::random_device{}(), std::random_device{}());
-    fmt::print("{} on {}, first transfer-id {}, {} in flight, credit {}{}\n",
+            std::format("test.{:08x}{:08x}", std::random_device{}(), std::random_device{}());
+    std::print("{} on {}, first transfer-id {}, {} in flight, credit {}{}\n",
                p.separate_sessions ? "separate sessions" : "one session", p.address, p.first_id,
                p.in_flight, p.credit,
-               runs > 1 ? fmt::format(": run {} of {}", index + 1, runs) : "");
+               runs > 1 ? std::format(": run {} of {}", index + 1, runs) : "");
     std::fflush(stdout);
     auto const r =
         std::make_shared<interop::run>(
@@ -181,12 +182,12 @@ bool run_once(plan p, demands const& d, unsigned index, unsigned runs, live_line
     line.end();
     auto const wrong = faults(r, stop ? demands{} : d);
     if (runs > 1)
-        fmt::print("  {} sent, {} received, {} accepted, {} transfer frames, {} flows, {} "
+        std::print("  {} sent, {} received, {} accepted, {} transfer frames, {} flows, {} "
                    "deferred, {} stale, {}\n",
                    number(r.sent), number(r.received), number(r.accepted), number(r.transfers),
                    number(r.flows), number(r.deferred), number(r.wire.stale_flows), wraps(r.wraps));
-    for (auto const& text : r.wire.texts) fmt::print("  finding: {}\n", text);
-    for (auto const& text : wrong) fmt::print("  WRONG: {}\n", text);
+    for (auto const& text : r.wire.texts) std::print("  finding: {}\n", text);
+    for (auto const& text : wrong) std::print("  WRONG: {}\n", text);
     std::fflush(stdout);
     add(sum, r);
     return wrong.empty();
@@ -200,13 +201,13 @@ int run_all(plan const& p, demands const& d, unsigned runs)
     for (unsigned i = 0; i < runs && !stop; ++i) good = run_once(p, d, i, runs, line, sum) && good;
     print_table(sum);
     if (stop)
-        fmt::print("\ninterrupted\n");
+        std::print("\ninterrupted\n");
     if (!good)
-        fmt::print("\nFAILED: see above\n");
+        std::print("\nFAILED: see above\n");
     else if (sum.unread > 0)
-        fmt::print("\nno message was received twice, every flow was exact\n");
+        std::print("\nno message was received twice, every flow was exact\n");
     else
-        fmt::print("\nevery message was received once, every flow was exact\n");
+        std::print("\nevery message was received once, every flow was exact\n");
     return good ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
@@ -268,11 +269,11 @@ int main(int argc, char** argv)
             auto const port = node.emplace().listen("127.0.0.1", 0, &fault);
             if (!port)
                 sluice::net::throw_error(port.error(), fault);
-            p.url = fmt::format("amqp://127.0.0.1:{}", *port);
+            p.url = std::format("amqp://127.0.0.1:{}", *port);
         }
         return run_all(p, d, runs);
     } catch (std::exception const& e) {
-        fmt::print(stderr, "reproducer: {}\n", e.what());
+        std::print(stderr, "reproducer: {}\n", e.what());
         return EXIT_FAILURE;
     }
 }

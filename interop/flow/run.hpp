@@ -9,11 +9,10 @@
 
 #include <sluice/net/url.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <format>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -108,10 +107,10 @@ private:
         o.hostname = where.host;
         o.max_frame_size = plan_.frame_size;
         o.outgoing_frame_max = plan_.frame_size;
-        auto url = fmt::format("amqp://127.0.0.1:{}", relay.port());
+        auto url = std::format("amqp://127.0.0.1:{}", relay.port());
         for (auto const& [name, value] : where.options)
             url +=
-                fmt::format("{}{}={}", url.find('?') == std::string::npos ? "?" : "&", name, value);
+                std::format("{}{}={}", url.find('?') == std::string::npos ? "?" : "&", name, value);
         connection_ = container_.connect(url, o);
 
         sluice::client::session_options so;
@@ -156,13 +155,13 @@ private:
                 send_one(s, stamp{run_id_, sent_++, plan_.size}, mine);
             }
         } catch (boost::system::system_error const& e) {
-            fail(fmt::format("sending: {}", e.what()));
+            fail(std::format("sending: {}", e.what()));
         }
         // Every outcome, or the deadline; later ones are not waited for and make the run fail.
         auto const end = deadline(clock::now());
         for (unsigned i = 0; i < plan_.in_flight; ++i)
             if (!mine->free.try_acquire_until(end))
-                return fail(fmt::format("{} sends have no outcome in time", plan_.in_flight - i));
+                return fail(std::format("{} sends have no outcome in time", plan_.in_flight - i));
     }
 
     void send_one(sender& s, stamp const& what, std::shared_ptr<slots> const& mine)
@@ -197,9 +196,9 @@ private:
     void on_outcome(boost::system::error_code ec, sluice::client::outcome const& o)
     {
         if (ec)
-            return fail(fmt::format("a send failed: {}", ec.message()));
+            return fail(std::format("a send failed: {}", ec.message()));
         if (!o.accepted())
-            return fail(fmt::format("a send was not accepted but {}", o.to_string()));
+            return fail(std::format("a send was not accepted but {}", o.to_string()));
         ++accepted_;
     }
 
@@ -228,7 +227,7 @@ private:
                     ++received_;
             }
         } catch (boost::system::system_error const& e) {
-            fail(fmt::format("receiving: {}", e.what()));
+            fail(std::format("receiving: {}", e.what()));
         }
     }
 
@@ -339,7 +338,7 @@ private:
             add_counters(r);
             connection_.close();
         } catch (boost::system::system_error const& e) {
-            fail(fmt::format("closing: {}", e.what()));
+            fail(std::format("closing: {}", e.what()));
         }
     }
 

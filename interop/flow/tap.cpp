@@ -5,10 +5,10 @@
 #include "support/audited_relay.hpp"
 
 #include <CLI/CLI.hpp>
-#include <fmt/format.h>
 
 #include <cstdio>
 #include <cstdlib>
+#include <print>
 
 int main(int argc, char** argv)
 {
@@ -20,17 +20,17 @@ int main(int argc, char** argv)
     CLI11_PARSE(app, argc, argv);
     try {
         sluice::test::audited_relay relay{host, port};
-        fmt::print("port={}\n", relay.port());
+        std::print("port={}\n", relay.port());
         std::fflush(stdout);
         while (std::getchar() != EOF) {}
         auto const& a = relay.stop();
-        fmt::print("connections={} transfers={} flows={} unchecked={} stale_flows={} "
+        std::print("connections={} transfers={} flows={} unchecked={} stale_flows={} "
                    "client_violations={} findings={}\n",
                    a.connections, a.transfers, a.flows, a.unchecked, a.stale_flows,
                    a.client_violations, a.findings);
-        for (auto const& text : a.texts) fmt::print("{}\n", text);
+        for (auto const& text : a.texts) std::print("{}\n", text);
     } catch (std::exception const& e) {
-        fmt::print(stderr, "tap: {}\n", e.what());
+        std::print(stderr, "tap: {}\n", e.what());
         return EXIT_FAILURE;
     }
 }

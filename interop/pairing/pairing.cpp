@@ -6,15 +6,17 @@
 #include <sluice/client/client.hpp>
 
 #include <CLI/CLI.hpp>
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
+#include <format>
 #include <functional>
 #include <map>
 #include <mutex>
+#include <print>
+#include <ranges>
 #include <random>
 #include <regex>
 #include <stdexcept>
@@ -42,13 +44,13 @@ struct settings {
 
 void fact(std::string_view name, std::string_view observed, std::string_view ideal)
 {
-    fmt::print("fact\t{}\t{}\t{}\n", name, observed, ideal);
+    std::print("fact\t{}\t{}\t{}\n", name, observed, ideal);
     std::fflush(stdout);
 }
 
 void say(std::string_view word)
 {
-    fmt::print("{}\n", word);
+    std::print("{}\n", word);
     std::fflush(stdout);
 }
 
@@ -65,7 +67,7 @@ std::string cause(system_error const& e)
 std::string fresh(std::string_view what)
 {
     static std::random_device random;
-    return fmt::format("test.pairing.{}.{:08x}{:08x}", what, random(), random());
+    return std::format("test.pairing.{}.{:08x}{:08x}", what, random(), random());
 }
 
 class peer {
@@ -157,7 +159,7 @@ std::string joined(std::map<std::string, std::uint64_t> const& counts)
 {
     std::string out;
     for (auto const& [what, n] : counts)
-        out += fmt::format("{}{} {}", out.empty() ? "" : ", ", n, what);
+        out += std::format("{}{} {}", out.empty() ? "" : ", ", n, what);
     return out;
 }
 
@@ -192,23 +194,23 @@ void messages(settings const& s, peer& p)
             auto const* const n = m.application_properties.find("n");
             auto const body = m.body_bytes();
             if (fault.empty() && (!n || n->integer() != std::int64_t{received}))
-                fault = fmt::format("out of order at {}", received);
+                fault = std::format("out of order at {}", received);
             if (fault.empty() && (!body || *body != seeded_body(s.seed, received)))
-                fault = fmt::format("{} came with another body", received);
+                fault = std::format("{} came with another body", received);
             octets += body ? body->size() : 0;
             d.accept();
         }
     } catch (system_error const& e) {
-        fault = fmt::format("after {}: {}", received, cause(e));
+        fault = std::format("after {}: {}", received, cause(e));
     }
     if (!fault.empty())
         connection.close({.condition = sluice::condition::internal_error, .description = fault});
     sending.join();
     auto const outcomes = joined(out.finish());
-    say(fmt::format("{} octets of bodies", octets));
-    fact("messages", fault.empty() ? fmt::format("{} in order, unchanged", received) : fault,
-         fmt::format("{} in order, unchanged", s.count));
-    fact("outcomes", outcomes, fmt::format("{} accepted", s.count));
+    say(std::format("{} octets of bodies", octets));
+    fact("messages", fault.empty() ? std::format("{} in order, unchanged", received) : fault,
+         std::format("{} in order, unchanged", s.count));
+    fact("outcomes", outcomes, std::format("{} accepted", s.count));
     connection.close();
 }
 
@@ -231,7 +233,7 @@ void streamed(settings const& s, peer& p)
     } catch (system_error const& e) {
         if (std::error_code{e.code()} != sluice::error::message_size_exceeded)
             throw;
-        fact("outcome", fmt::format("the limit is {} bytes", sender.remote().max_message_size),
+        fact("outcome", std::format("the limit is {} bytes", sender.remote().max_message_size),
              "accepted");
         return connection.close();
     }
@@ -256,7 +258,7 @@ void streamed(settings const& s, peer& p)
     auto const code = decode(got, m);
     auto const same = !code && m.body_bytes() == body;
     fact("20 MiB",
-         same ? "unchanged" : fmt::format("{} octets came, {}", got.size(), code.message()),
+         same ? "unchanged" : std::format("{} octets came, {}", got.size(), code.message()),
          "unchanged");
     connection.close();
 }
@@ -274,9 +276,9 @@ std::string typed(sluice::value const& v)
         std::vector<std::string> entries;  // in no order: some clients shuffle them
         for (auto const& [k, e] : *map) entries.push_back(typed(k) + ": " + typed(e));
         std::sort(entries.begin(), entries.end());
-        return fmt::format("map {{{}}}", fmt::join(entries, ", "));
+        return std::format("map {{{:s}}}", entries | std::views::join_with(std::string_view{", "}));
     }
-    return v.is_null() ? "null" : fmt::format("{} {}", to_string(v.type()), to_string(v));
+    return v.is_null() ? "null" : std::format("{} {}", to_string(v.type()), to_string(v));
 }
 
 std::string body_text(sluice::message const& m)
@@ -292,8 +294,8 @@ std::string body_text(sluice::message const& m)
     }
     std::string sizes;
     for (auto const& section : data->sections)
-        sizes += fmt::format("{}{}", sizes.empty() ? "" : ", ", section.size());
-    return fmt::format("data of {} octets", sizes);
+        sizes += std::format("{}{}", sizes.empty() ? "" : ", ", section.size());
+    return std::format("data of {} octets", sizes);
 }
 
 /// As far as a map's order is nobody's promise. [1.6.23]
@@ -440,7 +442,7 @@ void settle_modes(settings const&, peer& p)
     for (auto const snd : {snd_mode::unsettled, snd_mode::settled, snd_mode::mixed})
         for (auto const rcv : {rcv_mode::first, rcv_mode::second}) {
             auto const queue = fresh("settle");
-            auto const name = fmt::format("{}, {}", name_of(snd), name_of(rcv));
+            auto const name = std::format("{}, {}", name_of(snd), name_of(rcv));
             auto const settled = snd == snd_mode::settled;
             p.observe("send " + name, settled ? "sent settled" : "accepted",
                       [&](client::session& session) {
@@ -484,7 +486,7 @@ void outcomes(settings const&, peer& p)
                 auto const header = again.message().header;
                 auto const count = header.delivery_count.value_or(0);
                 again.accept();
-                return fmt::format("comes again, delivery-count {}", count);
+                return std::format("comes again, delivery-count {}", count);
             } catch (system_error const& e) {
                 if (e.code() != sluice::make_error_code(sluice::error::timed_out))
                     throw;
@@ -510,7 +512,7 @@ void credit_one(settings const&, peer& p)
     p.observe("credit 1 by hand", "one comes for each", [&](client::session& session) {
         auto const queue = fresh("credit");
         auto sender = session.open_sender(queue);
-        for (auto i = 0; i < 10; ++i) sender.send(fmt::format("{}", i));
+        for (auto i = 0; i < 10; ++i) sender.send(std::format("{}", i));
         client::receiver_options o;
         o.credit_window = 0;
         auto receiver = session.open_receiver(queue, o);
@@ -520,7 +522,7 @@ void credit_one(settings const&, peer& p)
             receiver.add_credit(1);
             auto const d = receiver.receive(patience);
             d.accept();
-            if (d.message().body_text() != fmt::format("{}", i))
+            if (d.message().body_text() != std::format("{}", i))
                 return std::string{"out of order"};
         }
         return std::string{"one comes for each"};
@@ -561,10 +563,10 @@ void drain(settings const&, peer& p)
             for (; auto const d = receiver.try_receive(); ++came) d.accept();
             sender.send("later");
             if (!nothing_comes(receiver))
-                return fmt::format("{} come, and one more without credit", came);
+                return std::format("{} come, and one more without credit", came);
             receiver.add_credit(1);
             receiver.receive(patience).accept();
-            return fmt::format("{} come, then no credit is left", came);
+            return std::format("{} come, then no credit is left", came);
         });
     };
     look("drain of three", "3 come, then no credit is left", 3);
@@ -619,7 +621,7 @@ void fill(settings const& s, peer& p)
     auto connection = p.connect();
     pipeline out{connection.open_sender(s.to)};
     for (std::uint32_t i = 0; i < s.count; ++i) out.send(sluice::message{std::to_string(i)});
-    fact("filled", joined(out.finish()), fmt::format("{} accepted", s.count));
+    fact("filled", joined(out.finish()), std::format("{} accepted", s.count));
     connection.close();
 }
 
@@ -665,7 +667,7 @@ void take(settings const& s, peer& p)
                                                            : std::chrono::milliseconds{a_moment});
             auto const m = d.message();
             if (m.body_text() != std::to_string(came) && order.empty())
-                order = fmt::format(", out of order from {} on", came);
+                order = std::format(", out of order from {} on", came);
             again += m.header.delivery_count.value_or(0) > 0 ? 1 : 0;
             ++came;
             d.accept();
@@ -674,8 +676,8 @@ void take(settings const& s, peer& p)
         if (e.code() != sluice::make_error_code(sluice::error::timed_out))
             throw;
     }
-    fact("come", fmt::format("{}{}", came, order), fmt::format("{}", s.count));
-    fact("with a delivery-count", fmt::format("{}", again), "any");
+    fact("come", std::format("{}{}", came, order), std::format("{}", s.count));
+    fact("with a delivery-count", std::format("{}", again), "any");
     connection.close();
 }
 
@@ -768,7 +770,7 @@ int main(int argc, char** argv)
     try {
         return run(cell, s);
     } catch (std::exception const& e) {
-        fmt::print(stderr, "pairing {}: {}\n", cell, e.what());
+        std::print(stderr, "pairing {}: {}\n", cell, e.what());
         return EXIT_FAILURE;
     }
 }

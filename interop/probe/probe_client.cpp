@@ -2,13 +2,12 @@
 // With `both`, it runs the scoreboard's workload instead (../clients/README.md).
 #include <sluice/client/client.hpp>
 
-#include <fmt/format.h>
-
 #include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <exception>
 #include <latch>
+#include <print>
 #include <random>
 #include <stdexcept>
 #include <string>
@@ -154,7 +153,7 @@ int run_sequences(std::string const& url, std::uint64_t count, client::milliseco
         try {
             sequence{container, url, seed, timeout}.run();
         } catch (std::exception const& e) {
-            fmt::print(stderr, "probe_client: seed {}: {}\n", seed, e.what());
+            std::print(stderr, "probe_client: seed {}: {}\n", seed, e.what());
             status = 1;
         }
     }
@@ -183,7 +182,7 @@ int send_and_receive(std::string const& url, std::string const& address, int cou
     for (int i = 0; i < count; ++i) receiver.receive(client::milliseconds{60'000}).accept();
     outcomes.wait();
     connection.close();
-    fmt::print("sent={0} accepted={1} received={0}\n", count, accepted.load());
+    std::print("sent={0} accepted={1} received={0}\n", count, accepted.load());
     return accepted == count ? 0 : 1;
 }
 
@@ -200,7 +199,7 @@ int main(int argc, char** argv)
         return run_sequences(argv[1], std::stoull(argv[2]),
                              client::milliseconds{std::stoll(argv[3])});
     } catch (std::exception const& e) {
-        fmt::print(stderr,
+        std::print(stderr,
                    "probe_client: {}\nusage: probe_client URL SEQUENCES TIMEOUT_MS\n"
                    "       probe_client URL both ADDRESS COUNT SIZE\n",
                    e.what());

@@ -5,11 +5,11 @@
 #include "tools/audit/log/log_audit.hpp"
 #include "tools/audit/report/page.hpp"
 
-#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <format>
 #include <fstream>
 #include <sstream>
 
@@ -279,7 +279,7 @@ TEST(FrameLog, EndsAStallAtTheTimeOfADisconnection)
     EXPECT_THAT(audited{joined(log) + "10:00:20.001 " + loss
                         + "\n10:00:50.001 RECV[/127.0.0.1:7|0] : Open{containerId=other}"}
                     .text,
-                AllOf(HasSubstr(fmt::format("at 20.000 s (line {})", log.size() + 1)),
+                AllOf(HasSubstr(std::format("at 20.000 s (line {})", log.size() + 1)),
                       HasSubstr("for 20.0 s"), HasSubstr(consumer_stall)));
 }
 
@@ -486,7 +486,7 @@ TEST(FrameLog, NeedsNoMoreMemoryForALongerLog)
     std::string const filler(4096, 'x');
     auto run = [&, id = 0](int count) mutable {
         for (int const end = id + count; id != end; ++id)
-            audit.feed(fmt::format("[1:0] <- Transfer{{handle=0, deliveryId={0}, deliveryTag={0}, "
+            audit.feed(std::format("[1:0] <- Transfer{{handle=0, deliveryId={0}, deliveryTag={0}, "
                                    "settled=true}}\n[{1}:0] -> Close{{}}\n[{1}:0] <- Close{{}}\n",
                                    id, id + 2));
         for (int i = 0; i != count; ++i) audit.feed(filler);
@@ -501,7 +501,7 @@ TEST(FrameLog, SaysThatItDroppedConnectionsAtItsLimit)
 {
     std::string log;
     for (std::size_t i = 0; i <= log_audit::connections_max; ++i)
-        log += fmt::format("[{}:0] -> AMQP\n", i);
+        log += std::format("[{}:0] -> AMQP\n", i);
     audited const result{log + "[1:0] -> Empty Frame\n"};
     EXPECT_THAT(result.text, HasSubstr("more than 8,192 connections were open at line 8193"));
     EXPECT_EQ(result.status, audit_status::could_not_run);

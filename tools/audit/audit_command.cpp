@@ -19,16 +19,16 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>
 #include <boost/asio/steady_timer.hpp>
-#include <fmt/chrono.h>
-#include <fmt/format.h>
 
 #include <cerrno>
 #include <csignal>
 #include <filesystem>
+#include <format>
 #include <fstream>
 #include <map>
 #include <memory>
 #include <optional>
+#include <print>
 #include <stdexcept>
 #include <string>
 #include <system_error>
@@ -67,14 +67,14 @@ address address_of(std::string_view option, std::string const& text,
     std::string fault;
     auto parsed = parse_address(text, port_default, fault);
     if (!parsed)
-        throw std::invalid_argument{fmt::format("{} {}", option, fault)};
+        throw std::invalid_argument{std::format("{} {}", option, fault)};
     return *parsed;
 }
 
 std::string utc_now()
 {
-    auto const t = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
-    return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(t));
+    auto const t = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now());
+    return std::format("{:%Y-%m-%dT%H:%M:%SZ}", t);
 }
 
 audit_proxy_options proxy_options(audit_arguments const& s, address const& listen,
@@ -120,13 +120,13 @@ int run_proxy(audit_arguments const& s)
         proxy = std::make_unique<audit_proxy>(io, options, report, out);
     } catch (boost::system::system_error const& e) {
         throw std::runtime_error{
-            fmt::format("cannot listen on {}: {}", s.listen, e.code().message())};
+            std::format("cannot listen on {}: {}", s.listen, e.code().message())};
     }
     auto const route =
-        fmt::format("{}:{} -> {}:{}", listen.host, proxy->port(), forward.host, forward.port);
+        std::format("{}:{} -> {}:{}", listen.host, proxy->port(), forward.host, forward.port);
     // A script may send its signal as soon as it has seen the first line.
     boost::asio::signal_set signals{io, SIGINT, SIGTERM};
-    out.note(fmt::format("auditing {} (Ctrl-C to stop)", route));
+    out.note(std::format("auditing {} (Ctrl-C to stop)", route));
     if (!s.ports.empty())
         out.note("warning: --port applies only to capture files");
     if (!s.logged_by.empty())
@@ -151,7 +151,7 @@ int run_proxy(audit_arguments const& s)
     io.poll();
 
     std::chrono::duration<double> const took = std::chrono::steady_clock::now() - began;
-    report.summary(fmt::format("sluice {} audit {}, from {}, {:.1f} s", SLUICE_VERSION_STRING,
+    report.summary(std::format("sluice {} audit {}, from {}, {:.1f} s", SLUICE_VERSION_STRING,
                                route, began_text, took.count()));
     return static_cast<int>(report.status());
 }
@@ -187,7 +187,7 @@ int run_captures(audit_arguments const& s)
     for (std::span<std::string const> files = sorted; !files.empty();) {
         audit_report report{out, options};
         auto const about = audit_next_input(files, s, report);
-        report.summary(fmt::format("sluice {} audit {}", SLUICE_VERSION_STRING, about),
+        report.summary(std::format("sluice {} audit {}", SLUICE_VERSION_STRING, about),
                        files.empty());
         options.known = report.options().known;
         worst = std::max(worst, report.status());
@@ -198,19 +198,19 @@ int run_captures(audit_arguments const& s)
 int print_rules(bool oneline, bool json)
 {
     for (auto const& r : audit::rules()) {
-        auto const head = fmt::format("{:<28} {:<8} ", r.name, r.section);
+        auto const head = std::format("{:<28} {:<8} ", r.name, r.section);
         if (json)
-            fmt::print("{}\n", json_object{}
+            std::print("{}\n", json_object{}
                                    .add("rule", r.name)
                                    .add("section", r.section)
                                    .add("severity", audit::name(r.severity))
                                    .add("text", r.says)
                                    .text());
         else if (oneline)
-            fmt::print("{}{:<10} {}\n", head, audit::name(r.severity), r.says);
+            std::print("{}{:<10} {}\n", head, audit::name(r.severity), r.says);
         else
-            fmt::print("{}{}\n{}\n", head, audit::name(r.severity),
-                       fit_columns(fmt::format("   {}", r.says)));
+            std::print("{}{}\n{}\n", head, audit::name(r.severity),
+                       fit_columns(std::format("   {}", r.says)));
     }
     return 0;
 }
@@ -231,16 +231,16 @@ void write_output(std::string_view option, std::string const& file, std::string 
     out << content;
     out.close();
     if (!out)
-        throw std::runtime_error{fmt::format("{}: cannot write {}: {}", option, file,
+        throw std::runtime_error{std::format("{}: cannot write {}: {}", option, file,
                                              std::generic_category().message(errno))};
 }
 
 void check_output_file(std::string_view option, std::string const& file, audit_arguments const& s)
 {
     if (file.empty() || file == "-")
-        throw std::invalid_argument{fmt::format("{} needs the name of a file to write", option)};
+        throw std::invalid_argument{std::format("{} needs the name of a file to write", option)};
     if (is_capture_file(file))
-        throw std::invalid_argument{fmt::format("{0} would overwrite the capture {1}; use {0} {2}",
+        throw std::invalid_argument{std::format("{0} would overwrite the capture {1}; use {0} {2}",
                                                 option, file,
                                                 option == "--html"    ? "report.html"
                                                 : option == "--junit" ? "audit.xml"
@@ -251,10 +251,10 @@ void check_output_file(std::string_view option, std::string const& file, audit_a
             if (std::filesystem::is_regular_file(file, ignored)
                 && std::filesystem::equivalent(file, input, ignored))
                 throw std::invalid_argument{
-                    fmt::format("{} would overwrite the input {}", option, file)};
+                    std::format("{} would overwrite the input {}", option, file)};
     if (frame_log::is_frame_log(file))
         throw std::invalid_argument{
-            fmt::format("{} would overwrite the frame log {}", option, file)};
+            std::format("{} would overwrite the frame log {}", option, file)};
     // A path that cannot be written should fail now, not after hours of auditing.
     if (!std::filesystem::is_fifo(file, ignored)) {
         bool const existed =
@@ -288,7 +288,7 @@ void prepare_output_files(audit_arguments const& s)
             options.emplace(std::filesystem::absolute(*file).lexically_normal(), option);
         if (!is_new)
             throw std::invalid_argument{
-                fmt::format("{} and {} name the same file", other->second, option)};
+                std::format("{} and {} name the same file", other->second, option)};
     }
     // If this run fails, a script must not take the previous run's files for its result.
     for (auto const& [option, file] : {std::pair{"--html", s.html}, std::pair{"--facts", s.facts},
@@ -343,7 +343,7 @@ int run_audit(audit_arguments const& s)
         throw std::invalid_argument{
             "audit: TLS options apply to the proxy; a capture cannot be decrypted"};
     if (!proxy && (s.seconds > 0 || s.until_violation))
-        fmt::print(stderr, "warning: --seconds and --until-violation apply only to the proxy\n");
+        std::print(stderr, "warning: --seconds and --until-violation apply only to the proxy\n");
     auto* const run_mode = proxy ? &run_proxy : &run_captures;
     return run_with_page(s, run_mode);
 }

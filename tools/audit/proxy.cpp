@@ -12,9 +12,9 @@
 #include <boost/asio/detached.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <fmt/format.h>
 
 #include <array>
+#include <format>
 #include <vector>
 
 namespace sluice::tools {
@@ -70,8 +70,8 @@ int descriptor_of(net::byte_stream& stream) noexcept
 std::string text(asio::ip::tcp::endpoint const& e)
 {
     auto const host = e.address().to_string();
-    return e.address().is_v6() ? fmt::format("[{}]:{}", host, e.port())
-                               : fmt::format("{}:{}", host, e.port());
+    return e.address().is_v6() ? std::format("[{}]:{}", host, e.port())
+                               : std::format("{}:{}", host, e.port());
 }
 
 }  // namespace
@@ -209,7 +209,7 @@ asio::awaitable<std::shared_ptr<net::connect_result>> audit_proxy::finished(Begi
 
 void audit_proxy::failed(std::string const& name, std::string const& why)
 {
-    auto const line = fmt::format("{} could not be forwarded to {}:{}: {}", name,
+    auto const line = std::format("{} could not be forwarded to {}:{}: {}", name,
                                   options_.forward_host, options_.forward_port, why);
     write_lines(out_, &line_output::note, fit_columns(line));
     report_.failure(line);
@@ -252,7 +252,7 @@ asio::awaitable<void> audit_proxy::serve(tcp::socket client, std::string name)
         error_code const refusal = asio::error::connection_refused;
         if (server->text.find(refusal.message()) != std::string::npos)
             report_.refused(
-                name, fmt::format("{}:{}", options_.forward_host, options_.forward_port), now(), 0);
+                name, std::format("{}:{}", options_.forward_host, options_.forward_port), now(), 0);
         failed(name, server->text);
         accepted->reset();
         co_return;
@@ -372,7 +372,7 @@ void audit_proxy::show_live(std::chrono::steady_clock::duration since_last)
     for (auto const& r : live_)
         for (auto const& d : r->audited->totals().directions) frames += d.frames;
     auto const seconds = std::chrono::duration<double>(since_last).count();
-    out_.live(fmt::format("{}, {:.0f} frames/s, {}", counted(live_.size(), "connection"),
+    out_.live(std::format("{}, {:.0f} frames/s, {}", counted(live_.size(), "connection"),
                           static_cast<double>(frames - frames_shown_) / seconds,
                           counted(report_.findings(), "finding")));
     frames_shown_ = frames;

@@ -4,9 +4,8 @@
 #include "tools/audit/preamble.hpp"
 #include "tools/common/progress.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <utility>
 
 namespace sluice::tools {
@@ -246,7 +245,7 @@ void audit_stream::end(audit::ending ending, std::string how, audit::time_point 
     at_.packet = 0;
     collect();
     if (skipped_bytes_ != 0)
-        report_.remark(fmt::format("#{}: skipped {} to find the start of a frame", number(),
+        report_.remark(std::format("#{}: skipped {} to find the start of a frame", number(),
                                    counted(skipped_bytes_, "byte")));
     report_.end(std::move(connection_), checker_, std::move(how));
 }

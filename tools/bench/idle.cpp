@@ -7,12 +7,12 @@
 
 #include <sluice/node/node.hpp>
 
-#include <fmt/format.h>
-
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <format>
 #include <mutex>
+#include <print>
 #include <stdexcept>
 #include <system_error>
 #include <vector>
@@ -33,7 +33,7 @@ void raise_descriptor_limit(std::uint64_t wanted)
     auto const limit = platform::raise_descriptor_limit();
     constexpr std::uint64_t others = 64;
     if (limit < wanted + others)
-        throw std::runtime_error{fmt::format(
+        throw std::runtime_error{std::format(
             "{} connections need as many file descriptors, but {} are allowed; raise the "
             "limit (ulimit -n), or open fewer",
             wanted, limit)};
@@ -88,7 +88,7 @@ private:
 
     void begin(std::shared_ptr<one> const& o, std::uint64_t number)
     {
-        auto const address = fmt::format("idle.{}", number % 100);
+        auto const address = std::format("idle.{}", number % 100);
         o->connection.async_begin([this, o, address](client::error_code ec, client::session s) {
             if (failed(ec, s))
                 return;
@@ -121,7 +121,7 @@ private:
         auto const why = handle ? handle.error() : nullptr;
         std::lock_guard const lock{mutex_};
         if (problem_.empty())
-            problem_ = fmt::format("after {} connections: {}", done_,
+            problem_ = std::format("after {} connections: {}", done_,
                                    why && !why->text.empty() ? why->text : ec.message());
         changed_.notify_all();
         return true;
@@ -147,14 +147,14 @@ void report(bench_settings const& s, double seconds, std::optional<double> heap)
         o.add("connections_per_second", rate);
         if (heap)
             o.add("node_heap_per_connection", *heap);
-        fmt::print("{}\n", json_object{}.add_json("summary", o.text()).text());
+        std::print("{}\n", json_object{}.add_json("summary", o.text()).text());
         return;
     }
-    fmt::print("{} connections, each with a session and two links, in {}: {}/s\n",
+    std::print("{} connections, each with a session and two links, in {}: {}/s\n",
                grouped(s.idle_connections), duration_text(std::chrono::duration<double>{seconds}),
                grouped(static_cast<std::uint64_t>(rate)));
     if (heap)
-        fmt::print("broker heap per idle connection: {} bytes\n",
+        std::print("broker heap per idle connection: {} bytes\n",
                    grouped(static_cast<std::uint64_t>(*heap)));
 }
 
@@ -216,12 +216,12 @@ int run_embedded(bench_settings const& s)
             std::uint16_t port = 0;
             if (!port_pipe.get(port))
                 ::_exit(2);
-            opener all{s, fmt::format("amqp://127.0.0.1:{}", port)};
+            opener all{s, std::format("amqp://127.0.0.1:{}", port)};
             took_pipe.put(all.open_all());
             char end = 0;
             std::ignore = end_pipe.get(end);  // until the other end is closed
         } catch (std::exception const& e) {
-            fmt::print(stderr, "sluice bench: {}\n", plain_text(e));
+            std::print(stderr, "sluice bench: {}\n", plain_text(e));
             status = 1;
         }
         ::_exit(status);

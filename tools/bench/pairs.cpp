@@ -14,11 +14,10 @@
 #include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <atomic>
 #include <cstring>
+#include <format>
 #include <memory>
 #include <mutex>
 #include <random>
@@ -40,7 +39,7 @@ std::uint32_t fixed_credit(bench_settings const& s) { return s.credit.value_or(5
 
 std::string foreign_message_text(client::receiver const& from)
 {
-    return fmt::format("the queue '{}' has messages that this run did not send; they stay there. "
+    return std::format("the queue '{}' has messages that this run did not send; they stay there. "
                        "Use an empty queue, or omit the address",
                        printable(from.address()));
 }
@@ -299,13 +298,13 @@ private:
         for (unsigned i = 0; i != s_.connections; ++i)
             connections_.push_back(s_.peer.connect(*container_));
         std::random_device random;
-        auto const mark = fmt::format("{:08x}", random());
+        auto const mark = std::format("{:08x}", random());
         auto const is_named = !s_.peer.address.empty();
         auto const prefix =
             is_named ? s_.peer.address_on(connections_.front(), s_.peer.address) : "bench." + mark;
         for (unsigned i = 0; i != s_.pairs; ++i) {
             auto const& on = connections_[i % s_.connections];
-            auto address = s_.pairs == 1 ? prefix : fmt::format("{}.{}", prefix, i);
+            auto address = s_.pairs == 1 ? prefix : std::format("{}.{}", prefix, i);
             if (!is_named)
                 address = create_queue(address);
             client::receiver_options options;
@@ -334,7 +333,7 @@ private:
             throw;
         auto const fitting = std::max<std::size_t>(pairs_.size() / s_.connections, 1);
         throw std::invalid_argument{
-            fmt::format("bench: one connection has sessions for only {} pairs; give --connections {}",
+            std::format("bench: one connection has sessions for only {} pairs; give --connections {}",
                         fitting, (s_.pairs + fitting - 1) / fitting)};
     }
 

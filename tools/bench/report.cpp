@@ -5,8 +5,7 @@
 
 #include <sluice/node/node.hpp>
 
-#include <fmt/format.h>
-
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -42,24 +41,24 @@ std::string as_json(bench_settings const& s, bench_result const& r)
 void print_table(bench_settings const& s, bench_result const& r, line_output& out)
 {
     auto const rate = static_cast<double>(r.measured) / r.seconds;
-    out.result(fmt::format("{} pair{} on {} connection{}, {} bytes, {}{}", s.pairs,
+    out.result(std::format("{} pair{} on {} connection{}, {} bytes, {}{}", s.pairs,
                            s.pairs == 1 ? "" : "s", s.connections, s.connections == 1 ? "" : "s",
                            s.size, s.settled ? "sent settled" : "settled by the receiver",
                            s.embedded ? ", with a node in this process" : ""));
-    out.result(fmt::format("  {:<12}{:>12}/s   {:.1f} MB/s", "messages",
+    out.result(std::format("  {:<12}{:>12}/s   {:.1f} MB/s", "messages",
                            grouped(static_cast<std::uint64_t>(rate)),
                            rate * static_cast<double>(s.size) * 1e-6));
     if (r.latency.count() != 0) {
-        std::string line = fmt::format("  {:<12}", "latency");
+        std::string line = std::format("  {:<12}", "latency");
         for (auto const& [name, fraction] : shown_percentiles)
-            line += fmt::format("{} {:.0f} us, ", name,
+            line += std::format("{} {:.0f} us, ", name,
                                 static_cast<double>(r.latency.percentile(fraction)) * 1e-3);
         out.result(line
-                   + fmt::format("max {:.0f} us", static_cast<double>(r.latency.max()) * 1e-3));
+                   + std::format("max {:.0f} us", static_cast<double>(r.latency.max()) * 1e-3));
     }
-    out.result(fmt::format("  {:<12}{:>12.2f} us per message, {}", "CPU", per_message(r),
+    out.result(std::format("  {:<12}{:>12.2f} us per message, {}", "CPU", per_message(r),
                            s.embedded ? "both clients and the node" : "both clients"));
-    out.result(fmt::format("  {:<12}{:>12} sent, {} received, {} accepted", "total",
+    out.result(std::format("  {:<12}{:>12} sent, {} received, {} accepted", "total",
                            grouped(r.sent), grouped(r.received), grouped(r.accepted)));
     if (!r.problem.empty())
         out.note("sluice bench: " + r.problem);
@@ -82,7 +81,7 @@ int run_bench(bench_settings s)
         auto const port = node->listen("127.0.0.1", 0, &fault);
         if (!port)
             throw std::runtime_error{fault};
-        s.peer.url = fmt::format("amqp://127.0.0.1:{}", *port);
+        s.peer.url = std::format("amqp://127.0.0.1:{}", *port);
     } else if (s.peer.address.empty()) {
         s.peer.address = s.peer.path();
     }

@@ -10,12 +10,12 @@
 #include <sluice/channel/channel.hpp>
 #include <sluice/codec/printable.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
+#include <format>
 #include <memory>
+#include <print>
 #include <stdexcept>
 #include <stop_token>
 #include <system_error>
@@ -44,7 +44,7 @@ sluice::channel<std::string, Codec> opened(channels::store const& on, channel_se
         if (e.code() != make_error_code(channels::errc::not_found))
             throw;
         throw std::runtime_error{
-            fmt::format("there is no channel '{}'; create it with --capacity N", s.name)};
+            std::format("there is no channel '{}'; create it with --capacity N", s.name)};
     }
 }
 
@@ -58,7 +58,7 @@ int with_channel(channel_settings const& s, F f)
         auto const c = opened<as_text<Name>>(connection, s);
         if (auto const codec = c.core()->in_force().codec; !s.codec.empty() && codec != s.codec)
             throw std::runtime_error{
-                fmt::format("the channel's codec is '{}', not '{}'", printable(codec), s.codec)};
+                std::format("the channel's codec is '{}', not '{}'", printable(codec), s.codec)};
         auto const status = f(c);
         c.stop();
         return status;
@@ -82,7 +82,7 @@ void print_channel_details(channels::detail::channel_core& c)
 {
     auto const o = c.in_force();
     auto const queue = channel_protocol::dead_letter_queue(c.name(), o);
-    fmt::print("codec             {}\n"
+    std::print("codec             {}\n"
                "delivery          {}\n"
                "visibility        {} s\n"
                "tries max         {}\n"
@@ -93,7 +93,7 @@ void print_channel_details(channels::detail::channel_core& c)
                safe_text(queue.empty() ? "none" : queue),
                o.dead_letter.empty() ? " (default)" : "");
     auto const details = inspect_channel(c).details;
-    fmt::print("dead letters      {}\nkeep closed       {} s\n", details.dead_letters,
+    std::print("dead letters      {}\nkeep closed       {} s\n", details.dead_letters,
                (details.kept_ms + 999) / 1'000);
 }
 
@@ -123,11 +123,11 @@ char const* requeue_dead_letters(channels::detail::channel_core& c, channel_sett
         if (s.now)
             return "the channel is full";
         if (s.timeout && now - progress >= *s.timeout)
-            throw std::runtime_error{fmt::format(
+            throw std::runtime_error{std::format(
                 "timed out, because the channel is full; requeued {} of {} dead letters", returned,
                 wanted)};
         if (now - progress > std::chrono::seconds{1} && !std::exchange(has_warned, true))
-            fmt::print(stderr, "channel '{}' is full: waiting for room\n", safe_text(s.name));
+            std::print(stderr, "channel '{}' is full: waiting for room\n", safe_text(s.name));
         std::this_thread::sleep_for(std::chrono::milliseconds{20});
     }
     return nullptr;
@@ -143,11 +143,10 @@ int run_channel_send(channel_settings const& s)
 int run_channel_recv(channel_settings const& s)
 {
     return with_channel(s, [&](auto const& c) {
-        // With -Og, g++ 12 reports a stop_source on the stack as uninitialised.
-        auto const source = std::make_shared<std::stop_source>();
+        std::stop_source source;
         interrupt stop;
-        stop.on_request([source] { source->request_stop(); });
-        return print_values(*c.core(), s, source->get_token());
+        stop.on_request([source]() mutable { source.request_stop(); });
+        return print_values(*c.core(), s, source.get_token());
     });
 }
 
@@ -158,9 +157,9 @@ int run_channel_requeue(channel_settings const& s)
         std::uint64_t returned = 0;
         auto const* const obstacle =
             requeue_dead_letters(*c.core(), s, std::min(all, s.count.value_or(all)), returned);
-        fmt::print("requeued {} of {} dead letters\n", returned, all);
+        std::print("requeued {} of {} dead letters\n", returned, all);
         if (obstacle)
-            fmt::print(stderr, "the others stay in the dead-letter queue: {}\n", obstacle);
+            std::print(stderr, "the others stay in the dead-letter queue: {}\n", obstacle);
         return obstacle ? 1 : 0;
     });
 }
@@ -185,7 +184,7 @@ int run_channel_stat(channel_settings const& s)
 {
     return with_channel(s, [&](auto const& c) {
         auto const is = c.state();
-        fmt::print("size              {}\n"
+        std::print("size              {}\n"
                    "capacity          {}\n"
                    "buffered          {}\n"
                    "unacknowledged    {}\n"

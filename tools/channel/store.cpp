@@ -4,11 +4,11 @@
 #include <sluice/redis/connection.hpp>
 
 #include <boost/beast/core/string.hpp>
-#include <fmt/core.h>
 
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <print>
 #include <stdexcept>
 #include <string_view>
 
@@ -21,9 +21,9 @@ channels::store connect_store(client::container& container, peer_options const& 
             return boost::beast::iequals(peer.url.substr(0, scheme.size()), scheme);
         })) {
         if (!peer.address.empty())
-            fmt::print(stderr, "warning: --address has no effect; NAME selects the channel\n");
+            std::print(stderr, "warning: --address has no effect; NAME selects the channel\n");
         if (!peer.link_name.empty())
-            fmt::print(stderr, "warning: --link-name has no effect on a channel\n");
+            std::print(stderr, "warning: --link-name has no effect on a channel\n");
         return container.connect(peer.url, peer.connection());
     }
 #ifdef SLUICE_HAVE_REDIS

@@ -5,11 +5,10 @@
 #include "tools/messages/output_stream.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
+#include <print>
 #include <thread>
 
 namespace sluice::tools {
@@ -117,7 +116,7 @@ private:
             for (acknowledge_arrived(); !lines.empty(); acknowledge_arrived()) await_reader(began);
             return true;
         } catch (std::system_error const& e) {
-            fmt::print(stderr, "sluice channel recv: {}\n", e.what());
+            std::print(stderr, "sluice channel recv: {}\n", e.what());
         }
         try {
             acknowledge_arrived();
@@ -125,7 +124,7 @@ private:
         }
         out_.truncate(complete_end);
         if (!acknowledges_)
-            fmt::print(
+            std::print(
                 stderr,
                 "sluice channel recv: a value is lost, because the channel is at-most-once\n");
         return false;
@@ -157,7 +156,7 @@ private:
                 if (r->code != channels::errc::expired && r->code != error::outcome_unknown
                     && r->code != error::timed_out)
                     net::throw_error(r->code, r->text);
-                fmt::print(stderr, "sluice channel recv: may be delivered again: value {}\n",
+                std::print(stderr, "sluice channel recv: may be delivered again: value {}\n",
                            acknowledged_);
             }
         }

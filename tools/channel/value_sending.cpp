@@ -8,11 +8,11 @@
 #include "tools/common/safe_text.hpp"
 #include "tools/platform/platform.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
+#include <format>
+#include <print>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -71,7 +71,7 @@ public:
             return account_.all_sent() ? 0 : 1;
         has_rest = has_rest || has_withdrawn_rest_ || lines.has_buffered() || take_unread_byte();
         if (account_.sent() != 0 || has_rest)
-            fmt::print(stderr, "interrupted: {} sent{}\n", account_.sent(),
+            std::print(stderr, "interrupted: {} sent{}\n", account_.sent(),
                        has_rest ? "; the rest of the input was not sent" : "");
         return account_.all_sent() && !has_rest ? 0 : 1;
     }
@@ -138,7 +138,7 @@ private:
         else
             patience = std::min(patience, timeout - waited);
         if (!s_.now && waited >= 300ms && !std::exchange(has_told_of_wait_, true))
-            fmt::print(stderr, "channel '{}' is not responding or is full: waiting to send: {}\n",
+            std::print(stderr, "channel '{}' is not responding or is full: waiting to send: {}\n",
                        safe_text(s_.name), place(account_.finished() + 1));
         calls_.wait_for(index, patience);
         take_results();
@@ -161,7 +161,7 @@ private:
             has_told_of_wait_ = false;
             has_withdrawn_rest_ = has_withdrawn_rest_ || (has_failed && r->code);
             if (what == line_account::result::full)
-                fmt::print(stderr, "channel '{}' is full: not sent: {}\n", safe_text(s_.name),
+                std::print(stderr, "channel '{}' is full: not sent: {}\n", safe_text(s_.name),
                            place(account_.finished()));
             if (r->code && !has_failed) {
                 failure_ = *std::move(r);
@@ -177,7 +177,7 @@ private:
         if (account_.first_failed() == 0)
             return;
         auto const is_unknown = line_result(failure_) == line_account::result::unknown;
-        auto lines = fmt::format("{}: {}", is_unknown ? "possibly sent" : "not sent",
+        auto lines = std::format("{}: {}", is_unknown ? "possibly sent" : "not sent",
                                  place(account_.first_failed()));
         if (!account_.sent_later().empty())
             lines += "; later lines that were sent: " + account_.sent_later().text();
@@ -186,15 +186,15 @@ private:
                 "; later lines that were possibly sent: " + account_.possibly_sent_later().text();
         auto const is_withdrawn = failure_.code == error::operation_aborted;
         if (is_withdrawn && stop_.requested())
-            return fmt::print(stderr, "interrupted: {}\n", lines);
+            return std::print(stderr, "interrupted: {}\n", lines);
         auto const code = is_withdrawn ? make_error_code(error::timed_out) : failure_.code;
-        throw std::runtime_error{fmt::format("{}: {}: {}", failure_.text, code.message(), lines)};
+        throw std::runtime_error{std::format("{}: {}: {}", failure_.text, code.message(), lines)};
     }
 
     /// Names a value in reports, because its content may be confidential.
     std::string place(std::uint64_t number) const
     {
-        return s_.body ? "--body" : fmt::format("line {}", number);
+        return s_.body ? "--body" : std::format("line {}", number);
     }
 
     channels::detail::channel_core& to_;

@@ -9,7 +9,7 @@
 #include <sluice/codec/printable.hpp>
 #include <sluice/rabbitmq/address.hpp>
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools {
 
@@ -58,13 +58,13 @@ std::string cause_of_release(client::remote_open const& broker, std::string cons
     if (!rabbitmq::is_supported(broker) || !address.starts_with("/exchanges/"))
         return {};
     auto const node = parse_rabbitmq_node(address).value_or(rabbitmq_node{});
-    return fmt::format("no queue is bound for this key ('{}' on the exchange '{}')",
+    return std::format("no queue is bound for this key ('{}' on the exchange '{}')",
                        printable(node.key), printable(node.name));
 }
 
 std::string oversize_text(client::sender const& to, std::uint64_t size)
 {
-    return fmt::format("a message of {} is larger than the link's max-message-size of {}",
+    return std::format("a message of {} is larger than the link's max-message-size of {}",
                        counted(size, "byte"), counted(to.remote().max_message_size, "byte"));
 }
 

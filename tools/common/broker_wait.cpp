@@ -8,10 +8,10 @@
 #include <sluice/client/client.hpp>
 
 #include <boost/asio/use_future.hpp>
-#include <fmt/format.h>
 
 #include <future>
 #include <mutex>
+#include <print>
 #include <stdexcept>
 #include <tuple>
 #include <utility>
@@ -31,7 +31,7 @@ void wait_for_broker(std::string const& container_id, std::string const& url,
         std::lock_guard const lock{mutex};
         if (std::exchange(last_failure, safe_text(describe(*attempt.why))).empty()
             && attempt.next_delay)
-            fmt::print(stderr, "sluice: waiting for the broker: {}\n", last_failure);
+            std::print(stderr, "sluice: waiting for the broker: {}\n", last_failure);
     };
 
     interrupt stop;

@@ -4,9 +4,8 @@
 #include "net/small_file.hpp"
 #include "net/text_decoder.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -32,9 +31,9 @@ void for_each_entry(std::string const& file,
         rest.remove_prefix(line.size());
         rest.remove_prefix(rest.starts_with("\r\n") ? 2 : rest.empty() ? 0 : 1);
         auto const text = without_blanks(line.substr(0, line.find('#')));
-        auto const origin = fmt::format("{}, line {}", file, number);
+        auto const origin = std::format("{}, line {}", file, number);
         if (auto const why = text_fault(text); !why.empty())
-            throw std::invalid_argument{fmt::format("{} {}", origin, why)};
+            throw std::invalid_argument{std::format("{} {}", origin, why)};
         if (!text.empty())
             add(text, origin);
     }

@@ -3,10 +3,9 @@
 
 #include "tools/platform/platform.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cerrno>
+#include <format>
 #include <stdexcept>
 #include <system_error>
 
@@ -14,7 +13,7 @@ namespace sluice::tools {
 
 void line_reader::refuse(std::uint64_t number, std::string_view why) const
 {
-    throw std::runtime_error{fmt::format("line {} {}{}", number, why, options_.remedy)};
+    throw std::runtime_error{std::format("line {} {}{}", number, why, options_.remedy)};
 }
 
 bool line_reader::take(std::string& line)
@@ -22,7 +21,7 @@ bool line_reader::take(std::string& line)
     searched_ = std::min(buffer_.find('\n', searched_), buffer_.size());
     if (searched_ - at_ > options_.line_max)
         throw std::runtime_error{
-            fmt::format("line {} is longer than {} bytes", number_, options_.line_max)};
+            std::format("line {} is longer than {} bytes", number_, options_.line_max)};
     auto const complete = searched_ != buffer_.size();
     if (!complete && !end_)
         return false;
@@ -61,7 +60,7 @@ void line_reader::read_more()
     try {
         decoder_.decode(part, buffer_);
     } catch (std::runtime_error const& e) {
-        throw std::runtime_error{fmt::format("{}{}", e.what(), options_.remedy)};
+        throw std::runtime_error{std::format("{}{}", e.what(), options_.remedy)};
     }
     // Refused at once, because the lines before a NUL are misread too if the input is UTF-16.
     if (auto const nul = buffer_.find('\0', before); options_.must_be_text && nul != buffer_.npos) {

@@ -2,13 +2,13 @@
 #include "tools/common/option_text.hpp"
 
 #include "codec/text_encoding.hpp"
+#include "tools/common/number_text.hpp"
 #include "tools/json/scalar_text.hpp"
 #include "tools/json/text.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <charconv>
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -30,11 +30,11 @@ value typed(std::string_view text)
     auto const digits = text.find_first_of("0123456789");
     if (digits <= 2 && text.find_first_not_of("+-.0123456789eE") == text.npos)
         if (auto const d = number<double>(text)) {
-            if (fmt::format("{}", *d) != text)
+            if (number_text(*d) != text)
                 throw std::invalid_argument{
-                    fmt::format("{0} would become the number {1}; state the type, as in "
+                    std::format("{0} would become the number {1}; state the type, as in "
                                 "NAME:string={0} or NAME:double={0}",
-                                text, *d)};
+                                text, number_text(*d))};
             return value{*d};
         }
     return value{text};
@@ -44,7 +44,7 @@ void set(node::queue_options& o, std::string_view name, std::string_view content
          std::string_view all)
 {
     auto const fail = [&](std::string_view what) {
-        throw std::invalid_argument{fmt::format("queue '{}': {}", all, what)};
+        throw std::invalid_argument{std::format("queue '{}': {}", all, what)};
     };
     if (name == "length_max") {
         auto const n = number<std::uint64_t>(content);
@@ -71,7 +71,7 @@ void set(node::queue_options& o, std::string_view name, std::string_view content
         if (o.dead_letter.starts_with('$'))
             fail("dead_letter must not begin with '$'");
     } else {
-        fail(fmt::format("unknown setting '{}'; the settings are length_max, bytes_max, "
+        fail(std::format("unknown setting '{}'; the settings are length_max, bytes_max, "
                          "deliveries_max, full, dead_letter and dead_letter_expired",
                          name));
     }
@@ -84,9 +84,9 @@ std::pair<std::string, value> parse_property(std::string_view text)
     auto const equals = text.find('=');
     if (equals == text.npos || equals == 0)
         throw std::invalid_argument{
-            fmt::format("'{}' is not a property; write NAME=VALUE, such as colour=red", text)};
+            std::format("'{}' is not a property; write NAME=VALUE, such as colour=red", text)};
     if (!is_utf8(text))
-        throw std::invalid_argument{fmt::format(
+        throw std::invalid_argument{std::format(
             "property '{}' is not UTF-8, which AMQP strings must be", text.substr(0, equals))};
     auto const name = text.substr(0, equals);
     auto const colon = name.rfind(':');
@@ -97,7 +97,7 @@ std::pair<std::string, value> parse_property(std::string_view text)
     try {
         return {std::string{key}, type ? parse_scalar(*type, content) : typed(content)};
     } catch (std::invalid_argument const& e) {
-        throw std::invalid_argument{fmt::format("property '{}': {}", key, e.what())};
+        throw std::invalid_argument{std::format("property '{}': {}", key, e.what())};
     }
 }
 
@@ -105,7 +105,7 @@ void check_string(std::string_view option, std::string_view text)
 {
     if (!is_utf8(text))
         throw std::invalid_argument{
-            fmt::format("{} is not UTF-8, which AMQP strings must be", option)};
+            std::format("{} is not UTF-8, which AMQP strings must be", option)};
 }
 
 void check_symbol(std::string_view option, std::string_view text)
@@ -113,7 +113,7 @@ void check_symbol(std::string_view option, std::string_view text)
     auto const is_ascii = [](char c) { return static_cast<unsigned char>(c) < 0x80; };
     if (!std::ranges::all_of(text, is_ascii))
         throw std::invalid_argument{
-            fmt::format("{} is not ASCII, which AMQP symbols must be", option)};
+            std::format("{} is not ASCII, which AMQP symbols must be", option)};
 }
 
 std::pair<std::string, node::queue_options> parse_queue(std::string_view text,
@@ -124,14 +124,14 @@ std::pair<std::string, node::queue_options> parse_queue(std::string_view text,
     auto name = percent_decode(text.substr(0, colon)).text;
     if (name.empty() || name.front() == '$')
         throw std::invalid_argument{
-            fmt::format("queue '{}': a queue needs a name that does not begin with '$'", text)};
+            std::format("queue '{}': a queue needs a name that does not begin with '$'", text)};
     for (auto at = colon; at < text.size();) {
         auto const begin = at + 1;
         auto const end = std::min(text.find(',', begin), text.size());
         auto const part = text.substr(begin, end - begin);
         auto const equals = part.find('=');
         if (equals == part.npos)
-            throw std::invalid_argument{fmt::format(
+            throw std::invalid_argument{std::format(
                 "queue '{}': '{}' is not a setting; write NAME:setting=value,... with "
                 "length_max, bytes_max, deliveries_max, full, dead_letter or dead_letter_expired",
                 text, part)};
@@ -157,7 +157,7 @@ std::uint64_t parse_size(std::string_view text)
         if (n && text.substr(end) == u.name && *n * u.octets < 0x1p63)
             return static_cast<std::uint64_t>(*n * u.octets);
     throw std::invalid_argument{
-        fmt::format("'{}' is not a size; write bytes, such as 100, 64k or 20MiB", text)};
+        std::format("'{}' is not a size; write bytes, such as 100, 64k or 20MiB", text)};
 }
 
 std::string number_fault(std::string& text, bool whole)
@@ -171,14 +171,14 @@ std::string number_fault(std::string& text, bool whole)
         if (number<std::uint64_t>(text))
             return {};
         auto const digits = !text.empty() && text.find_first_not_of("0123456789") == text.npos;
-        return fmt::format("'{}' {}", text,
+        return std::format("'{}' {}", text,
                            digits ? "is too large" : "is not a non-negative integer, such as 100");
     }
     constexpr double largest = 1e9;  // of seconds, some 30 years
     auto const n = number<double>(text);
     if (n && *n >= 0 && *n <= largest && text.front() != '-')
         return {};
-    return fmt::format("'{}' is not a number from 0 to 1e9, such as 2.5", text);
+    return std::format("'{}' is not a number from 0 to 1e9, such as 2.5", text);
 }
 
 void convert_duration(std::string& text, double unit_ms)
@@ -188,7 +188,7 @@ void convert_duration(std::string& text, double unit_ms)
     for (auto const& [name, ms] : units)
         if (text.ends_with(name))
             if (auto const n = number<double>(text.substr(0, text.size() - name.size())))
-                text = fmt::format("{:.15g}", *n * ms / unit_ms);
+                text = std::format("{:.15g}", *n * ms / unit_ms);
 }
 
 }  // namespace sluice::tools

@@ -18,12 +18,12 @@
 
 #include <CLI/CLI.hpp>
 #include <boost/asio/use_future.hpp>
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <format>
 #include <map>
 #include <stdexcept>
 
@@ -46,7 +46,7 @@ void refuse_unused_protection(peer_options const& o, net::url const& where)
 {
     auto const refuse = [&](bool wrong, std::string const& why) {
         if (wrong)
-            throw std::invalid_argument{fmt::format(fmt::runtime(why), o.option_prefix)};
+            throw std::invalid_argument{std::vformat(why, std::make_format_args(o.option_prefix))};
     };
     for (auto const& [name, given] : std::initializer_list<std::pair<std::string, bool>>{
              {"{0}tls-ca", !o.tls.ca_file.empty()},
@@ -99,7 +99,7 @@ std::string with_virtual_host_advice(std::error_code code, std::string const& te
 {
     if (code != make_error_code(error::connection_lost) || o.virtual_host().empty())
         return text;
-    return fmt::format("{}; check that the virtual host '{}' exists",
+    return std::format("{}; check that the virtual host '{}' exists",
                        text.substr(0, text.find("; check")), o.virtual_host());
 }
 
@@ -290,7 +290,7 @@ void peer_options::refuse_ignored_path() const
 {
     auto const in_url = path();
     if (!address.empty() && !in_url.empty() && in_url != address && in_url != virtual_host())
-        throw std::invalid_argument{fmt::format(
+        throw std::invalid_argument{std::format(
             "the path '{0}' of the URL would be ignored; for a virtual host write "
             "?vhost={0} or use {1}vhost (Broker-J: ?hostname={0}), and otherwise remove the path",
             in_url, option_prefix)};

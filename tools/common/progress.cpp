@@ -1,7 +1,7 @@
 // How many, how fast, how long still.
 #include "tools/common/progress.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools {
 
@@ -17,19 +17,19 @@ std::string grouped(std::uint64_t number)
 
 std::string counted(std::uint64_t number, std::string_view noun)
 {
-    return fmt::format("{} {}{}", grouped(number), noun, number == 1 ? "" : "s");
+    return std::format("{} {}{}", grouped(number), noun, number == 1 ? "" : "s");
 }
 
 std::string duration_text(std::chrono::duration<double> d)
 {
     if (d < 1s)
-        return fmt::format("{:.0f} ms", d.count() * 1000);
+        return std::format("{:.0f} ms", d.count() * 1000);
     if (d < 60s)
-        return fmt::format("{:.1f} s", d.count());
+        return std::format("{:.1f} s", d.count());
     auto const seconds = static_cast<std::uint64_t>(d.count());
     if (seconds < 3600)
-        return fmt::format("{}:{:02}", seconds / 60, seconds % 60);
-    return fmt::format("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+        return std::format("{}:{:02}", seconds / 60, seconds % 60);
+    return std::format("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
 }
 
 void progress::show(std::uint64_t count, clock::time_point now)
@@ -51,17 +51,17 @@ std::string progress::line(std::uint64_t count, clock::time_point now)
         count_then_ = count;
     }
     drawn_ = now;
-    auto text = fmt::format("{} {}", verb_, grouped(count));
+    auto text = std::format("{} {}", verb_, grouped(count));
     if (total_)
-        text += fmt::format(" of {}", grouped(*total_));
+        text += std::format(" of {}", grouped(*total_));
     if (!unit_.empty())
         text += ' ' + unit_;
     if (!status_.empty())
         return text + ", " + status_;
     if (rate_ > 0)
-        text += fmt::format(", {}/s", grouped(static_cast<std::uint64_t>(rate_)));
+        text += std::format(", {}/s", grouped(static_cast<std::uint64_t>(rate_)));
     if (total_ && rate_ > 0 && *total_ > count)
-        text += fmt::format(", {} left", duration_text(std::chrono::duration<double>{
+        text += std::format(", {} left", duration_text(std::chrono::duration<double>{
                                              static_cast<double>(*total_ - count) / rate_}));
     return text;
 }

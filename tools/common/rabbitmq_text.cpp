@@ -5,10 +5,9 @@
 
 #include <sluice/rabbitmq/address.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <charconv>
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -114,7 +113,7 @@ std::optional<rabbitmq_node> parse_rabbitmq_node(std::string_view address)
         auto const decoded = strictly_decoded(text);
         if (!decoded || text.find('/') != std::string_view::npos)
             throw std::invalid_argument{
-                fmt::format("the {} '{}' contains {}", part, text,
+                std::format("the {} '{}' contains {}", part, text,
                             decoded ? "a '/'; write it as %2F" : "a stray '%'; write it as %25")};
         return *decoded;
     };
@@ -154,7 +153,7 @@ rabbitmq::stream_offset parse_stream_offset(std::string const& text,
                - std::min(std::chrono::milliseconds{*ms},
                           std::chrono::floor<std::chrono::milliseconds>(now.time_since_epoch()));
     throw std::invalid_argument{
-        fmt::format("--offset: cannot read '{}'; give first, last, next, an offset, -N for the "
+        std::format("--offset: cannot read '{}'; give first, last, next, an offset, -N for the "
                     "last N messages, "
                     "an age such as 10m, or a time such as 2026-01-31T12:00:00+01:00",
                     text)};

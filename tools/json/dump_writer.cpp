@@ -6,11 +6,11 @@
 #include "tools/json/tree.hpp"
 
 #include <boost/algorithm/string/predicate.hpp>
-#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <format>
 #include <utility>
 
 namespace sluice::tools {
@@ -48,9 +48,9 @@ std::string nan_hint(encoded_value const& v)
         return {};
     auto const content = v.scalar();
     if (auto const* const f = content.get_if<float>(); f && std::isnan(*f))
-        return fmt::format("float:{:x}", std::bit_cast<std::uint32_t>(*f));
+        return std::format("float:{:x}", std::bit_cast<std::uint32_t>(*f));
     if (auto const* const d = content.get_if<double>(); d && std::isnan(*d))
-        return fmt::format("double:{:x}", std::bit_cast<std::uint64_t>(*d));
+        return std::format("double:{:x}", std::bit_cast<std::uint64_t>(*d));
     return {};
 }
 
@@ -212,7 +212,7 @@ void write_without_controls(text_sink const& out, std::string_view json)
         if (auto const code = control_code(character); !code)
             out(character);
         else if (*code >= 0x20)
-            out(fmt::format("\\u{:04x}", *code));
+            out(std::format("\\u{:04x}", *code));
         json.remove_prefix(plain + character.size());
     }
 }

@@ -1,9 +1,10 @@
 // Messages and AMQP values as JSON.
 #include "tools/json/message_json.hpp"
 
-#include <fmt/format.h>
+#include "tools/common/number_text.hpp"
 
 #include <cmath>
+#include <format>
 #include <utility>
 
 namespace sluice::tools {
@@ -12,7 +13,7 @@ namespace {
 std::string hex(bytes_view octets)
 {
     std::string out;
-    for (auto const o : octets) out += fmt::format("{:02x}", std::to_integer<unsigned>(o));
+    for (auto const o : octets) out += std::format("{:02x}", std::to_integer<unsigned>(o));
     return out;
 }
 
@@ -56,8 +57,7 @@ struct appender {
     void operator()(float v) const
     {
         // Its own shortest digits, not those of the double of the same value.
-        std::isfinite(v) ? to += fmt::format("{}", v)
-                         : (append_json(to, static_cast<double>(v)), to);
+        std::isfinite(v) ? to += number_text(v) : (append_json(to, static_cast<double>(v)), to);
     }
     void operator()(double v) const { append_json(to, v); }
     template <std::size_t Octets>

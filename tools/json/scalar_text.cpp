@@ -4,9 +4,8 @@
 #include "codec/text_encoding.hpp"
 #include "tools/json/text.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <limits>
 #include <stdexcept>
 
@@ -21,7 +20,7 @@ struct scalar_reader {
     void require(bool valid, std::string_view expected) const
     {
         if (!valid)
-            throw std::invalid_argument{fmt::format("'{}' is not a valid {}; expected {}",
+            throw std::invalid_argument{std::format("'{}' is not a valid {}; expected {}",
                                                     text.substr(0, 60), to_string(type), expected)};
     }
 
@@ -31,7 +30,7 @@ struct scalar_reader {
         auto const parsed = number<T>(text);
         if (!parsed)
             require(false,
-                    fmt::format("{} from {} to {}", std::integral<T> ? "an integer" : "a number",
+                    std::format("{} from {} to {}", std::integral<T> ? "an integer" : "a number",
                                 +std::numeric_limits<T>::lowest(), +std::numeric_limits<T>::max()));
         return *parsed;
     }
@@ -42,7 +41,7 @@ struct scalar_reader {
         T out;
         std::string digits{text};
         std::erase(digits, '-');
-        auto const expected = fmt::format("{} hexadecimal digits", 2 * out.octets.size());
+        auto const expected = std::format("{} hexadecimal digits", 2 * out.octets.size());
         require(digits.size() == 2 * out.octets.size(), expected);
         for (std::size_t i = 0; i != out.octets.size(); ++i) {
             auto const parsed = number<std::uint8_t>(digits.substr(2 * i, 2), 16);
@@ -102,7 +101,7 @@ value parse_scalar(value_type type, std::string_view text)
     case value_type::symbol:
         in.require(std::ranges::all_of(text, [](char c) { return (c & 0x80) == 0; }), "ASCII");
         return symbol{text};
-    default: throw std::invalid_argument{fmt::format("{} is not a simple type", to_string(type))};
+    default: throw std::invalid_argument{std::format("{} is not a simple type", to_string(type))};
     }
 }
 
@@ -110,7 +109,7 @@ bytes parse_base64(std::string_view text)
 {
     auto out = from_base64(text, spare_bits::ignore);
     if (!out)
-        throw std::invalid_argument{fmt::format("'{}' is not valid base64", text.substr(0, 60))};
+        throw std::invalid_argument{std::format("'{}' is not valid base64", text.substr(0, 60))};
     return std::move(*out);
 }
 

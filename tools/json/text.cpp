@@ -1,15 +1,16 @@
 // JSON as text.
 #include "tools/json/text.hpp"
 
+#include "tools/common/number_text.hpp"
+
 #include "codec/text_encoding.hpp"
 
 #include <sluice/codec/detail/wire.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <format>
 
 namespace sluice::tools {
 namespace {
@@ -134,7 +135,7 @@ void append_json(std::string& to, double number)
     else if (std::isinf(number))
         to += number > 0 ? "\"Infinity\"" : "\"-Infinity\"";
     else
-        to += fmt::format("{}", number);
+        to += number_text(number);
 }
 
 std::string base64(bytes_view octets) { return to_base64(octets); }

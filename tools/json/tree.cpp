@@ -4,9 +4,8 @@
 #include "tools/json/scalar_text.hpp"
 #include "tools/json/text.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -22,7 +21,7 @@ std::string serialize(json_tree const& tree)
     if (tree.is == json_tree::kind::array) {
         for (auto const& element : tree.items)
             (out += out.empty() ? "" : ",") += serialize(element);
-        return fmt::format("[{}]", out);
+        return std::format("[{}]", out);
     }
     if (tree.is != json_tree::kind::string)
         return tree.text;
@@ -34,7 +33,7 @@ void normalize(json_tree& tree)
 {
     if (tree.is == json_tree::kind::number)
         if (auto const parsed = number<double>(tree.text))
-            tree.text = fmt::format("{}", *parsed);
+            tree.text = std::format("{}", *parsed);
     for (auto& child : tree.items) normalize(child);
     if (tree.is == json_tree::kind::object)
         std::ranges::sort(tree.items, {}, &json_tree::key);
@@ -48,7 +47,7 @@ std::optional<json_tree> json_parser::add_line(std::string_view line)
     if (!code && !value)
         reader_.write("\n", true, code);
     if (code || used != line.size())
-        throw std::invalid_argument{fmt::format("invalid JSON at column {} ('{}'): {}", used + 1,
+        throw std::invalid_argument{std::format("invalid JSON at column {} ('{}'): {}", used + 1,
                                                 line.substr(used, 16),
                                                 !is_utf8(line) ? "the text is not UTF-8"
                                                 : code         ? code.message()

@@ -3,9 +3,8 @@
 
 #include "tools/json/scalar_text.hpp"
 
-#include <fmt/format.h>
-
 #include <bit>
+#include <format>
 #include <map>
 
 namespace sluice::tools {
@@ -17,7 +16,7 @@ value_type hinted_type(json_tree const& hint)
 {
     auto const type = type_named(std::string_view{hint.text}.substr(0, hint.text.find(':')));
     if (!type)
-        throw std::invalid_argument{fmt::format("unknown type {} in \"types\"", serialize(hint))};
+        throw std::invalid_argument{std::format("unknown type {} in \"types\"", serialize(hint))};
     return *type;
 }
 
@@ -140,7 +139,7 @@ json_tree const& require_kind(json_tree const& json, json_tree::kind kind)
     static constexpr char const* names[] = {"null",     "a boolean", "a number",
                                             "a string", "an array",  "an object"};
     if (json.is != kind)
-        throw std::invalid_argument{fmt::format("expected {}, found {}",
+        throw std::invalid_argument{std::format("expected {}, found {}",
                                                 names[static_cast<std::size_t>(kind)],
                                                 names[static_cast<std::size_t>(json.is)])};
     return json;
@@ -156,7 +155,7 @@ value value_from_json(json_tree const& json, value_type type)
     auto out = value_from_json(json, json_tree{});
     if (out.type() != type)
         throw std::invalid_argument{
-            fmt::format("expected type {}, found {}", to_string(type), to_string(out.type()))};
+            std::format("expected type {}, found {}", to_string(type), to_string(out.type()))};
     return out;
 }
 

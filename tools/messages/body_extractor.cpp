@@ -1,9 +1,8 @@
 // Sections, one after the other: those before the body are skipped by their size. [3.2]
 #include "tools/messages/body_extractor.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <optional>
 
 namespace sluice::tools {
@@ -96,7 +95,7 @@ bool body_extractor::start_section()
         return true;
     if (section < 0x70 || section > 0x78)
         return fail(
-            fmt::format("the message is malformed: no section has the code {:#x} [3.2]", section));
+            std::format("the message is malformed: no section has the code {:#x} [3.2]", section));
     if (section == sequence_code)
         return fail("the body is a sequence of lists, not bytes; use --format json");
     is_body_ = section == data_code || section == value_code;

@@ -5,12 +5,11 @@
 #include "tools/json/text.hpp"
 #include "tools/platform/platform.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <condition_variable>
 #include <filesystem>
+#include <format>
 #include <mutex>
 #include <stdexcept>
 #include <system_error>
@@ -116,7 +115,7 @@ void output_stream::check_patience()
         return;
     if (!can_end_())
         return watch_.keep_waiting();
-    throw reader_error{fmt::format(
+    throw reader_error{std::format(
         "nothing has read {} for {:g} s; read it before you wait for this command to end, "
         "redirect it to a file, or give a longer --timeout",
         name_, watch_.first_read_max().count())};

@@ -22,12 +22,11 @@
 #include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <condition_variable>
 #include <cstdlib>
 #include <filesystem>
+#include <format>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -204,7 +203,7 @@ private:
     void warn_of_skipped_messages()
     {
         if (s_.drain && !over() && s_.max_message_size != 0 && !source_->is_inspectable(settlements_.held()))
-            note(fmt::format("warning: messages larger than {} may still be in the queue",
+            note(std::format("warning: messages larger than {} may still be in the queue",
                              counted(s_.max_message_size, "byte")));
     }
 
@@ -234,7 +233,7 @@ private:
     /// Where a later run can continue a stream.
     std::string resume_hint() const
     {
-        return last_offset_ ? fmt::format("; continue with --offset {}, or use --reconnect",
+        return last_offset_ ? std::format("; continue with --offset {}, or use --reconnect",
                                           *last_offset_ + 1)
                             : "";
     }
@@ -422,7 +421,7 @@ private:
     void unreadable(client::delivery d, std::string const& why)
     {
         ++totals_.malformed;
-        out_.note(fmt::format("message {} is not readable and is {}: {}", totals_.received,
+        out_.note(std::format("message {} is not readable and is {}: {}", totals_.received,
                               settlements_.unreadable(std::move(d), why), why));
     }
 
@@ -473,7 +472,7 @@ private:
         file.write(pending);
         auto const replaces = files_.overwrite && is_existing_file(file.name());
         file.keep();
-        out_.note(fmt::format("wrote {} to the file {}{}", counted(size, "byte"), file.name(),
+        out_.note(std::format("wrote {} to the file {}{}", counted(size, "byte"), file.name(),
                               replaces ? ", replacing its previous content" : ""));
     }
 
@@ -630,17 +629,17 @@ private:
                 o.add("problem", problem_);
             return out_.result(json_object{}.add_json("summary", o.text()).text());
         }
-        auto text = fmt::format("received {}: {} {}", grouped(t.received),
+        auto text = std::format("received {}: {} {}", grouped(t.received),
                                 grouped(settlements_.succeeded()),
                                 s_.selection.browse && s_.ack == answer::accept ? "browsed" : what);
         if (t.malformed != 0)
-            text += fmt::format(", {} not readable", grouped(t.malformed));
+            text += std::format(", {} not readable", grouped(t.malformed));
         if (settlements_.failed() != 0)
-            text += fmt::format(", {} could not be settled and may be redelivered",
+            text += std::format(", {} could not be settled and may be redelivered",
                                 grouped(settlements_.failed()));
-        text += fmt::format("; {}", duration_text(took_));
+        text += std::format("; {}", duration_text(took_));
         if (t.received > 1)
-            text += fmt::format(", {}/s", grouped(static_cast<std::uint64_t>(rate)));
+            text += std::format(", {}/s", grouped(static_cast<std::uint64_t>(rate)));
         if (stop_->requested())
             text += "; interrupted";
         out_.note(text);

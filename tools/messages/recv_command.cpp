@@ -3,8 +3,7 @@
 #include "tools/common/option_text.hpp"
 #include "tools/messages/receiving.hpp"
 
-#include <fmt/format.h>
-
+#include <format>
 #include <map>
 #include <memory>
 #include <stdexcept>
@@ -38,7 +37,7 @@ void choose_output(recv_arguments& s)
         s.format = formats.at(!s.format_name.empty() ? s.format_name : s.json ? "json" : "text");
         if (s.json && (s.format == format::text || s.format == format::raw))
             throw std::invalid_argument{
-                fmt::format("recv: --json and the format {} would mix on standard output; use "
+                std::format("recv: --json and the format {} would mix on standard output; use "
                             "--output-file, or omit one of them",
                             s.format_name)};
         return;
@@ -51,7 +50,7 @@ void choose_output(recv_arguments& s)
         return;
     if (s.count.value_or(1) != 1)
         throw std::invalid_argument{
-            fmt::format("recv: cannot write {} bodies to one file; put {{}} in the name to number "
+            std::format("recv: cannot write {} bodies to one file; put {{}} in the name to number "
                         "the files, as in {}.{{}}",
                         *s.count, s.files.pattern)};
     if (!s.count && s.drain)

@@ -10,8 +10,7 @@
 #include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
-#include <fmt/format.h>
-
+#include <format>
 #include <thread>
 #include <utility>
 
@@ -137,7 +136,7 @@ std::string recv_source::explain_withheld(source_report const& report, std::size
     if (!report.answered)
         return "the queue is unavailable, and may still have messages";
     if (held != 0)
-        return fmt::format("the queue has more messages, but the broker delivers none while "
+        return std::format("the queue has more messages, but the broker delivers none while "
                            "{} are unsettled{}; use --browse",
                            grouped(held),
                            is_sluice_node(broker_) ? " (its limit is unsettled_max)" : "");
@@ -145,7 +144,7 @@ std::string recv_source::explain_withheld(source_report const& report, std::size
         s_.max_message_size != 0 ? s_.max_message_size : io::process_memory_limit() / 4;
     if (auto const queue = find_node_queue(to_.connection, to_.address);
         queue && number_in(queue->body, "bytes") > limit)
-        return fmt::format("the queue still has messages, which may be larger than {}; raise "
+        return std::format("the queue still has messages, which may be larger than {}; raise "
                            "--message-size-max, or use --format raw",
                            counted(limit, "byte"));
     return "the queue still has messages that the broker does not deliver; another consumer "

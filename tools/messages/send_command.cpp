@@ -6,9 +6,8 @@
 #include "tools/json/text.hpp"
 #include "tools/messages/sending.hpp"
 
-#include <fmt/format.h>
-
 #include <memory>
+#include <print>
 #include <stdexcept>
 #include <tuple>
 
@@ -123,7 +122,7 @@ void warn_of_misspelt_types(outgoing_sections const& sections)
             && !nearest_word(name.substr(colon + 1), {"int", "integer", "long", "bool", "boolean",
                                                       "str", "string", "float", "double"})
                     .empty())
-            fmt::print(stderr,
+            std::print(stderr,
                        "sluice send: warning: '{}' is used as a property name, not as NAME:TYPE; "
                        "--help lists the types\n",
                        safe_text(name));

@@ -21,12 +21,11 @@
 
 #include <sluice/codec/data_section.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <cmath>
 #include <filesystem>
+#include <format>
 #include <memory>
 #include <stdexcept>
 #include <system_error>
@@ -224,7 +223,7 @@ private:
             if (!over())
                 dump.finish();
         } catch (std::invalid_argument const& e) {
-            problem_ = fmt::format("stopped at line {}: {}", line_number_, e.what());
+            problem_ = std::format("stopped at line {}: {}", line_number_, e.what());
         } catch (std::runtime_error const&) {
             input_left_ = true;
             throw;
@@ -390,7 +389,7 @@ private:
         std::string why;
         auto const size = file.measure(why);
         if (!size)
-            out_.note(fmt::format("sluice send: warning: {}; sending several data sections, of "
+            out_.note(std::format("sluice send: warning: {}; sending several data sections, of "
                                   "which some clients (Qpid JMS, Proton Python) keep only the last",
                                   why));
         return size;
@@ -466,7 +465,7 @@ private:
             auto const size = file.read(part);
             if (size == 0 || size > total - written)
                 throw std::runtime_error{
-                    fmt::format("{} has {} while it was sent; the message was given up", s_.text,
+                    std::format("{} has {} while it was sent; the message was given up", s_.text,
                                 size == 0 ? "shrunk" : "grown")};
             stream.write(bytes_view{part}.first(size));
             written += size;
@@ -530,7 +529,7 @@ private:
             auto const silence = clock::now() - written_;
             auto const blocks = held_back_ && (silence > 2s || silence > timeout() / 2);
             problem_ =
-                fmt::format("timed out: the broker did not take a message within {}{}",
+                std::format("timed out: the broker did not take a message within {}{}",
                             duration_text(timeout()), blocks ? "; it is blocking publishers" : "");
         }
         try {
@@ -555,7 +554,7 @@ private:
         if (!failed.empty())
             out_.note("sluice send: lines that were not accepted: " + failed.text());
         if (input_left_ && lines_sent_ != 0)
-            out_.note(fmt::format("sluice send: nothing after line {} was sent", lines_sent_));
+            out_.note(std::format("sluice send: nothing after line {} was sent", lines_sent_));
     }
 
     void summary()
@@ -589,11 +588,11 @@ private:
                 o.add("last_line_sent", lines_sent_);
             return out_.result(json_object{}.add_json("summary", o.text()).text());
         }
-        auto text = fmt::format("sent {}", grouped(t.sent - t.not_sent));
+        auto text = std::format("sent {}", grouped(t.sent - t.not_sent));
         auto separator = ": ";
         auto const part = [&](std::uint64_t n, char const* what) {
             if (n != 0)
-                text += fmt::format("{}{} {}", std::exchange(separator, ", "), grouped(n), what);
+                text += std::format("{}{} {}", std::exchange(separator, ", "), grouped(n), what);
         };
         part(t.accepted, "accepted");
         part(t.settled, s_.settled ? "sent settled" : "settled without an outcome");
@@ -603,11 +602,11 @@ private:
         part(t.unknown, "unknown (the peer may have them)");
         part(t.not_sent, "not sent");
         if (reconnects_ != 0 || t.possible_duplicates != 0)
-            text += fmt::format("; {}, {}", counted(reconnects_, "reconnect"),
+            text += std::format("; {}, {}", counted(reconnects_, "reconnect"),
                                 counted(t.possible_duplicates, "possible duplicate"));
-        text += fmt::format("; {}", duration_text(took_));
+        text += std::format("; {}", duration_text(took_));
         if (t.done() > 1)
-            text += fmt::format(", {}/s", grouped(static_cast<std::uint64_t>(rate)));
+            text += std::format(", {}/s", grouped(static_cast<std::uint64_t>(rate)));
         if (stop_->requested())
             text += "; interrupted";
         out_.note(text);

@@ -5,9 +5,9 @@
 #include "tools/common/plain_text.hpp"
 
 #include <boost/asio/bind_executor.hpp>
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 #include <random>
 #include <stdexcept>
 #include <utility>
@@ -54,7 +54,7 @@ std::string commit_fault(client::failure_ptr const& why, client::error_code code
 {
     if (!why || why->error.description.find("Duplicate message") == std::string::npos)
         return why ? why->text : code.message();
-    return fmt::format("the broker has seen a message's {} before and would drop it; use "
+    return std::format("the broker has seen a message's {} before and would drop it; use "
                        "--duplicate-ids renew to deliver it again, or --duplicate-ids drop if the "
                        "target already has it",
                        duplicate_id_property);
@@ -81,7 +81,7 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
     sender_ = session_.open_sender(address, options);
     detaches_ = sender_.detached();
     std::random_device random;
-    id_prefix_ = fmt::format("{:08x}{:08x}{:08x}-", random(), random(), random());
+    id_prefix_ = std::format("{:08x}{:08x}{:08x}-", random(), random(), random());
 }
 
 client::encoded_message move_target::copy_of(item const& message, message_view const& view)

@@ -19,9 +19,9 @@
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/use_future.hpp>
-#include <fmt/format.h>
 
 #include <algorithm>
+#include <format>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -584,18 +584,18 @@ private:
                 o.add("problem", problem_);
             return out_.result(json_object{}.add_json("summary", o.text()).text());
         }
-        auto text = fmt::format("{} {} to the target", verb(), grouped(t.moved));
+        auto text = std::format("{} {} to the target", verb(), grouped(t.moved));
         auto const part = [&](std::uint64_t n, char const* where) {
             if (n != 0)
-                text += fmt::format(", {} {}", grouped(n), where);
+                text += std::format(", {} {}", grouped(n), where);
         };
         part(t.in_both, "reached the target and were also delivered again by the source");
         part(t.expired, "expired and left in the source");
         part(t.returned - t.expired, "returned to the source");
         part(t.unknown, "returned to the source and perhaps also in the target");
         if (remaining_)
-            text += fmt::format("; the source has {}", grouped(*remaining_));
-        text += fmt::format("; {}, {}/s", duration_text(took_),
+            text += std::format("; the source has {}", grouped(*remaining_));
+        text += std::format("; {}, {}/s", duration_text(took_),
                             grouped(static_cast<std::uint64_t>(rate)));
         out_.note(stop_->requested() ? text + "; interrupted" : text);
         if (reconnects_ != 0 || !confirmed_)

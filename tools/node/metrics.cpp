@@ -4,9 +4,8 @@
 #include "tools/common/progress.hpp"
 #include "tools/json/text.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 
 namespace sluice::tools {
 namespace {
@@ -79,11 +78,11 @@ std::string prometheus_text(node::node_stats const& s, std::string_view version)
 {
     std::string out;
     for (auto const& m : metrics) {
-        auto const name = fmt::format("sluice_node_{}{}", m.name, m.counts_up ? "_total" : "");
-        out += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n{0} {3}\n", name, m.help,
+        auto const name = std::format("sluice_node_{}{}", m.name, m.counts_up ? "_total" : "");
+        out += std::format("# HELP {0} {1}\n# TYPE {0} {2}\n{0} {3}\n", name, m.help,
                            m.counts_up ? "counter" : "gauge", s.*m.value);
     }
-    out += fmt::format("# HELP sluice_build_info The version that runs; always 1.\n"
+    out += std::format("# HELP sluice_build_info The version that runs; always 1.\n"
                        "# TYPE sluice_build_info gauge\n"
                        "sluice_build_info{{version=\"{}\"}} 1\n",
                        version);
@@ -98,7 +97,7 @@ std::string queue_metrics(std::vector<node::queue_info> const& queues)
         "# HELP sluice_node_queue_messages Messages in a queue and at its consumers.\n"
         "# TYPE sluice_node_queue_messages gauge\n";
     for (auto const& queue : queues)
-        out += fmt::format("sluice_node_queue_messages{{queue=\"{}\"}} {}\n",
+        out += std::format("sluice_node_queue_messages{{queue=\"{}\"}} {}\n",
                            label_value(queue.name), queue.length);
     return out;
 }
@@ -112,7 +111,7 @@ std::string subscription_metrics(std::vector<node::subscription_info> const& sub
                       "its consumers.\n"
                       "# TYPE sluice_node_subscription_messages gauge\n";
     for (auto const& s : subscriptions)
-        out += fmt::format(
+        out += std::format(
             "sluice_node_subscription_messages{{topic=\"{}\",name=\"{}\",id=\"{}\"}} {}\n",
             label_value(s.topic), label_value(s.name), s.id, s.length);
     return out;
@@ -131,7 +130,7 @@ std::string stats_line(node::node_stats const& s, node::node_stats const& before
         return grouped(static_cast<std::uint64_t>(static_cast<double>(s.*counter - before.*counter)
                                                   / std::max(seconds, 0.001)));
     };
-    return fmt::format(
+    return std::format(
         "{}, {}, {}; {} ({}) held; in {}/s, out {}/s, accepted {}/s; refused {}",
         counted(s.connections, "connection"), counted(s.links, "link"), counted(s.queues, "queue"),
         counted(s.messages, "message"), counted(s.bytes, "byte"), rate(&node::node_stats::received),

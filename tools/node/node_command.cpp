@@ -15,9 +15,8 @@
 #include <sluice/node/node.hpp>
 #include <sluice/version.hpp>
 
-#include <fmt/format.h>
-
 #include <chrono>
+#include <format>
 #include <memory>
 #include <set>
 #include <stdexcept>
@@ -94,8 +93,8 @@ node::node_options options_of(node_arguments const& s)
 
 std::string shown(std::string const& host, std::uint16_t port)
 {
-    return host.find(':') == host.npos ? fmt::format("{}:{}", host, port)
-                                       : fmt::format("[{}]:{}", host, port);
+    return host.find(':') == host.npos ? std::format("{}:{}", host, port)
+                                       : std::format("[{}]:{}", host, port);
 }
 
 class node_run {
@@ -113,7 +112,7 @@ public:
             serve_metrics();
         if (!s_.users.empty() && is_open_to_others(s_.users))
             out_.note(
-                fmt::format("--users: others can read {}; protect it with chmod 600", s_.users));
+                std::format("--users: others can read {}; protect it with chmod 600", s_.users));
         wait();
         out_.live("");
         if (!s_.json)
@@ -143,11 +142,11 @@ private:
         else if (code == error::invalid_argument)
             cause = topic || options.dead_letter.empty()
                         ? "a name can have at most 1024 bytes"
-                        : fmt::format("dead letters would come back to '{}' by way of '{}'; choose "
+                        : std::format("dead letters would come back to '{}' by way of '{}'; choose "
                                       "another dead_letter queue",
                                       name, options.dead_letter);
         throw std::invalid_argument{
-            fmt::format("{} {}: {}", topic ? "--topic" : "--queue", text, cause)};
+            std::format("{} {}: {}", topic ? "--topic" : "--queue", text, cause)};
     }
 
     void declare_dead_letter_queues()
@@ -156,7 +155,7 @@ private:
             if (!name.empty() && !node_.read(name))
                 if (auto const code = node_.declare(name))
                     throw std::invalid_argument{
-                        fmt::format("dead-letter queue '{}': {}", name, code.message())};
+                        std::format("dead-letter queue '{}': {}", name, code.message())};
     }
 
     auto address_of(std::string const& text) const
@@ -197,7 +196,7 @@ private:
             fault = "anybody who can reach this address could read and purge every queue; give "
                     "--users, or --allow-anonymous";
         if (!port)
-            throw std::runtime_error{fmt::format("--listen {}: {}", text, fault)};
+            throw std::runtime_error{std::format("--listen {}: {}", text, fault)};
         auto const sentence = at->scheme == "amqp://" ? std::string{"listening on {}"}
                                                       : "listening on " + at->scheme + "{}";
         announce("listening", at->where.host, *port, sentence);
@@ -225,7 +224,7 @@ private:
             });
         } catch (boost::system::system_error const& e) {
             throw std::runtime_error{
-                fmt::format("--metrics: cannot listen on {}: {}; use port 0 for any free port",
+                std::format("--metrics: cannot listen on {}: {}; use port 0 for any free port",
                             s_.metrics, e.code().message())};
         }
         announce("metrics", where->host, metrics_->port(), "metrics at http://{}/metrics");
@@ -249,6 +248,7 @@ private:
     void announce(char const* event, std::string const& host, std::uint16_t port,
                   std::string_view sentence)
     {
+        auto const where = shown(host, port);
         if (s_.json)
             out_.result(json_object{}
                             .add("event", event)
@@ -256,7 +256,7 @@ private:
                             .add("port", std::uint64_t{port})
                             .text());
         else
-            out_.result(fmt::format(fmt::runtime(sentence), shown(host, port)));
+            out_.result(std::vformat(sentence, std::make_format_args(where)));
     }
 
     void wait()
@@ -300,7 +300,7 @@ private:
         if (s_.json)
             return out_.result(
                 json_object{}.add("event", "stopped").add_json("stats", stats_json(s)).text());
-        out_.note(fmt::format("stopped; {}, {} in, {} delivered, {} accepted, "
+        out_.note(std::format("stopped; {}, {} in, {} delivered, {} accepted, "
                               "{} dropped with the node",
                               counted(s.connections_accepted, "connection"),
                               counted(s.received, "message"), grouped(s.delivered),

@@ -5,13 +5,14 @@
 #include "tools/node/user_file.hpp"
 #include "tools/platform/platform.hpp"
 
-#include <fmt/format.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 
 #include <array>
 #include <cstdio>
+#include <format>
 #include <memory>
+#include <print>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -49,7 +50,7 @@ std::string ask(passwd_arguments const& s)
         throw std::invalid_argument{
             "standard input is not a terminal; use --stdin to read the password from it"};
     std::array<char, 1024> typed{};
-    auto const prompt = fmt::format("Password for {}: ", s.user);
+    auto const prompt = std::format("Password for {}: ", s.user);
     // Asks twice, shows nothing, and puts the terminal back, whatever signal comes.
     auto const failed =
         EVP_read_pw_string(typed.data(), static_cast<int>(typed.size()) - 1, prompt.c_str(), 1);
@@ -71,7 +72,7 @@ int list(passwd_arguments const& s)
 {
     user_file const file{s.file, false};
     for (auto const& [name, u] : file.users())
-        fmt::print("{}  {}  {}\n", name, u.keys.empty() ? "certificate" : "password", grants_of(u));
+        std::print("{}  {}  {}\n", name, u.keys.empty() ? "certificate" : "password", grants_of(u));
     return 0;
 }
 
@@ -80,9 +81,9 @@ int erase(passwd_arguments const& s)
     user_file file{s.file, false};
     auto const left = without_user(file.text(), s.user);
     if (!left)
-        throw std::invalid_argument{fmt::format("{} has no user '{}'", s.file, s.user)};
+        throw std::invalid_argument{std::format("{} has no user '{}'", s.file, s.user)};
     file.write(*left);
-    fmt::print(stderr, "deleted user {}\n", s.user);
+    std::print(stderr, "deleted user {}\n", s.user);
     return 0;
 }
 
@@ -110,7 +111,7 @@ int set(passwd_arguments const& s)
     // Asked before the file is locked: people take their time.
     auto password = s.no_password ? std::string{} : ask(s);
     if (password.starts_with(' ') || password.ends_with(' '))
-        fmt::print(stderr, "sluice passwd: warning: the password starts or ends with a space\n");
+        std::print(stderr, "sluice passwd: warning: the password starts or ends with a space\n");
     auto keys =
         s.no_password ? std::vector<net::scram_keys>{} : keys_of_password(password, s.iterations);
     OPENSSL_cleanse(password.data(), password.size());
@@ -131,7 +132,7 @@ int set(passwd_arguments const& s)
     if (!net::sasl_users::parse(text, s.file, &fault))
         throw std::invalid_argument{fault};  // of another line: what is there is not made worse
     file.write(text);
-    fmt::print(stderr, "{}: {}, may {}\n", s.user,
+    std::print(stderr, "{}: {}, may {}\n", s.user,
                u.keys.empty() ? "by certificate only" : "password set", grants_of(u));
     return 0;
 }
@@ -148,7 +149,7 @@ int run_passwd(passwd_arguments const& s)
     constexpr std::size_t name_max = 255;
     if (s.user.size() > name_max)
         throw std::invalid_argument{
-            fmt::format("the user name has {} bytes; the limit is {}", s.user.size(), name_max)};
+            std::format("the user name has {} bytes; the limit is {}", s.user.size(), name_max)};
     return s.erase ? erase(s) : set(s);
 }
 

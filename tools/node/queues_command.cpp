@@ -7,9 +7,9 @@
 
 #include <sluice/codec/printable.hpp>
 
-#include <fmt/format.h>
-
+#include <format>
 #include <memory>
+#include <print>
 #include <stdexcept>
 #include <string>
 
@@ -25,7 +25,7 @@ struct node_queue_arguments {
 std::string waiting_suffix(value const& fields)
 {
     auto const waiting = number_in(fields, "waiting");
-    return waiting == 0 ? std::string{} : fmt::format("; {} waiting for room", grouped(waiting));
+    return waiting == 0 ? std::string{} : std::format("; {} waiting for room", grouped(waiting));
 }
 
 std::string node_queue_line(value const& queue, bool as_json)
@@ -35,7 +35,7 @@ std::string node_queue_line(value const& queue, bool as_json)
         name = fields->at("name").text().value_or("");
     auto const n = [&](char const* key) { return number_in(queue, key); };
     if (!as_json)
-        return fmt::format("queue '{}': {} ({} ready), {}, {}, {}{}", printable(name),
+        return std::format("queue '{}': {} ({} ready), {}, {}, {}{}", printable(name),
                            counted(n("length"), "message"), grouped(n("ready")),
                            counted(n("bytes"), "byte"), counted(n("consumers"), "consumer"),
                            counted(n("producers"), "producer"), waiting_suffix(queue));
@@ -55,7 +55,7 @@ std::string node_subscription_line(value const& subscription, bool as_json)
     auto const is = [&](char const* key) { return fields->at(key) == value{true}; };
     auto const n = [&](char const* key) { return number_in(subscription, key); };
     if (!as_json)
-        return fmt::format(
+        return std::format(
             "subscription {} to '{}': {}{}'{}' of container '{}': {} ({} ready), {}, {}{}", n("id"),
             printable(text("topic")), is("durable") ? "durable " : "",
             is("shared") ? "shared " : "", printable(text("name")), printable(text("container_id")),
@@ -77,7 +77,7 @@ std::string node_channel_line(value const& channel, bool as_json)
         name = fields->at("name").text().value_or("");
     auto const n = [&](char const* key) { return number_in(channel, key); };
     if (!as_json)
-        return fmt::format("channel '{}': {} ({} ready), {}", printable(name),
+        return std::format("channel '{}': {} ({} ready), {}", printable(name),
                            counted(n("length"), "value"), grouped(n("ready")),
                            counted(n("bytes"), "byte"));
     return json_object{}
@@ -103,7 +103,7 @@ node_reply ask_node_or_throw(client::connection const& on, std::string const& op
     auto reply = ask_node(on, operation, name);
     if (reply.status != 200 && reply.status != 204)
         throw std::runtime_error{
-            fmt::format("the node refused: {} ({})", reply.description, reply.status)};
+            std::format("the node refused: {} ({})", reply.description, reply.status)};
     return reply;
 }
 
@@ -122,14 +122,14 @@ int manage_node_without_address(std::string const& operation, node_queue_argumen
     if (purges)
         result.add("messages", removed);
     if (auto const* const all = reply.body.get_if<value_list>())
-        for (auto const& one : *all) fmt::print("{}\n", line(one, s.json));
+        for (auto const& one : *all) std::print("{}\n", line(one, s.json));
     else if (s.json)
-        fmt::print("{}\n", result.text());
+        std::print("{}\n", result.text());
     else if (purges)
-        fmt::print("purged subscription {}: {} removed\n", s.subscription,
+        std::print("purged subscription {}: {} removed\n", s.subscription,
                    counted(removed, "message"));
     else
-        fmt::print("deleted subscription {}\n", s.subscription);
+        std::print("deleted subscription {}\n", s.subscription);
     connection.close();
     return 0;
 }
@@ -146,13 +146,13 @@ int manage_node_queues(std::string const& operation, node_queue_arguments const&
     auto const reply = ask_node_or_throw(connection, operation, name);
     auto const removed = number_in(reply.body, "count");
     if (auto const* const queues = reply.body.get_if<value_list>())
-        for (auto const& queue : *queues) fmt::print("{}\n", node_queue_line(queue, s.json));
+        for (auto const& queue : *queues) std::print("{}\n", node_queue_line(queue, s.json));
     else if (operation != "purge")
-        fmt::print("{}\n", node_queue_line(reply.body, s.json));
+        std::print("{}\n", node_queue_line(reply.body, s.json));
     else if (s.json)
-        fmt::print("{}\n", json_object{}.add("name", name).add("messages", removed).text());
+        std::print("{}\n", json_object{}.add("name", name).add("messages", removed).text());
     else
-        fmt::print("purged the queue '{}': {} removed\n", printable(name),
+        std::print("purged the queue '{}': {} removed\n", printable(name),
                    counted(removed, "message"));
     connection.close();
     return 0;

@@ -6,8 +6,6 @@
 #include "net/text_decoder.hpp"
 #include "tools/platform/platform.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>

@@ -1,6 +1,6 @@
 #include "tools/probe/address_facts.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools::probe {
 
@@ -19,7 +19,7 @@ std::optional<std::string> refusal(address_facts const& facts)
     if (facts.consumers > 0)
         return "has a consumer, which would get the probe's messages";
     if (facts.messages > 0)
-        return fmt::format("is not empty: its message count is {}, and the probe took no delivery. "
+        return std::format("is not empty: its message count is {}, and the probe took no delivery. "
                            "A message whose id starts with 'probe-' is from an earlier probe",
                            facts.messages);
     if (facts.may_send_settled)

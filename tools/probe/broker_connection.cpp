@@ -5,10 +5,10 @@
 
 #include <sluice/net/transport.hpp>
 
-#include <fmt/format.h>
-
 #include <cstdio>
+#include <format>
 #include <mutex>
+#include <print>
 #include <thread>
 
 namespace sluice::tools::probe {
@@ -33,7 +33,7 @@ broker_connection::broker_connection(broker_target const& target, std::string co
     run_until([this] { return opened_ || !failure_.empty(); }, patience);
     if (!opened_ || !failure_.empty())
         throw broker_unreachable{
-            fmt::format("cannot open a connection to {}: {}", target.url.to_string(),
+            std::format("cannot open a connection to {}: {}", target.url.to_string(),
                         failure_.empty() ? "the broker did not answer" : failure_)};
 }
 
@@ -65,12 +65,12 @@ void broker_connection::start_sasl()
         return;
     static std::once_flag warned;  // every test has its own connection
     if (!choice.unused.empty())
-        std::call_once(warned, [&] { fmt::print(stderr, "sluice: warning: {}\n", choice.unused); });
+        std::call_once(warned, [&] { std::print(stderr, "sluice: warning: {}\n", choice.unused); });
     auto made = client::detail::make_sasl_client(
         choice.mechanism, {.user = who.user.value_or(""), .password = who.password.value_or("")},
         target_.url);
     if (!made) {
-        failure_ = fmt::format("SASL {} cannot send this user name or password", choice.mechanism);
+        failure_ = std::format("SASL {} cannot send this user name or password", choice.mechanism);
         return;
     }
     sasl_ = std::move(*made);

@@ -3,7 +3,7 @@
 #include "tools/probe/broker_connection.hpp"
 #include "tools/probe/cases.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -20,7 +20,7 @@ void report_faults(std::vector<fault> const& faults, campaign* shrinker, report&
     for (auto const& f : faults) {
         if (f.expected || results.has_failure(f.check))
             continue;
-        out.live(fmt::format("shrinking {}", f.check));
+        out.live(std::format("shrinking {}", f.check));
         try {
             results.add_failure(shrinker != nullptr ? shrinker->shrink(f) : f);
         } catch (cannot_probe const&) {
@@ -34,9 +34,9 @@ std::string outage_text(test_result const& last, std::string_view cause)
 {
     auto pattern = last.id;
     std::ranges::replace(pattern, ' ', '-');
-    return fmt::format(
+    return std::format(
         "the broker stopped answering after {} ({}): {}{}", last.id, last.title, cause,
-        last.id == "replay" ? "" : fmt::format(". Use --skip {} to run the other tests", pattern));
+        last.id == "replay" ? "" : std::format(". Use --skip {} to run the other tests", pattern));
 }
 
 }  // namespace
@@ -49,7 +49,7 @@ void test_broker(broker_probe const& test, campaign& judge, report& results, lin
             row.outcome = {.otherwise = verdict::skipped, .note = "by --skip"};
             return results.add(std::move(row));
         }
-        out.live(fmt::format("running {}; {}", row.id, results.counts()));
+        out.live(std::format("running {}; {}", row.id, results.counts()));
         auto const started = probe_clock::now();
         auto const runs = judge.runs();
         try {
@@ -78,7 +78,7 @@ void test_broker(broker_probe const& test, campaign& judge, report& results, lin
         if (!test.sequences && i >= sequences_min && probe_clock::now() > deadline)
             break;
         auto const plan = generate_script(test.seed + i);
-        run({.id = fmt::format("seed {}", test.seed + i),
+        run({.id = std::format("seed {}", test.seed + i),
              .title = plan.text(),
              .listed_if_passed = false},
             plan);

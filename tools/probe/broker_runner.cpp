@@ -3,7 +3,7 @@
 #include "tools/probe/script_run.hpp"
 #include "tools/probe/stop_signals.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -99,10 +99,10 @@ void broker_runner::visit(purpose why, std::function<void(conversation&)> const&
         return;  // a broker need not support it
     account_for(broker);
     if (failed && target_.address.empty())
-        throw cannot_probe{fmt::format(
+        throw cannot_probe{std::format(
             "cannot use a temporary node: {}; name an empty queue with --address", note)};
     if (failed)
-        throw cannot_probe{fmt::format("cannot use the address '{}': {}", target_.address, note)};
+        throw cannot_probe{std::format("cannot use the address '{}': {}", target_.address, note)};
 }
 
 void broker_runner::account_for(conversation const& closed)
@@ -117,7 +117,7 @@ void broker_runner::refuse_on(address_facts const& facts) const
 {
     if (auto const why = refusal(facts))
         throw cannot_probe{
-            fmt::format("the address '{}' {}. Name an empty queue that nobody else uses",
+            std::format("the address '{}' {}. Name an empty queue that nobody else uses",
                         target_.address, *why)};
 }
 
@@ -156,7 +156,7 @@ std::string broker_runner::leftovers_text() const
 {
     if (left_ == 0)
         return {};
-    return fmt::format(
+    return std::format(
         "{} of the probe's messages may be left in '{}'; their message-ids start with '{}'", left_,
         target_.address, token_);
 }

@@ -1,7 +1,6 @@
 #include "tools/probe/campaign.hpp"
 
-#include <fmt/format.h>
-
+#include <format>
 #include <utility>
 
 namespace sluice::tools::probe {
@@ -64,7 +63,7 @@ outcome campaign::judge(script const& plan)
     for (auto& f : std::exchange(result.faults, {})) {
         if (f.needs_replay() && !repeats(plan, f)) {
             result.otherwise = verdict::inconclusive;
-            result.note = fmt::format("a replay did not confirm {}: {}", f.check, f.text);
+            result.note = std::format("a replay did not confirm {}: {}", f.check, f.text);
             continue;
         }
         if (f.evidence == evidence::silence)

@@ -2,7 +2,7 @@
 
 #include <sluice/engine/condition.hpp>
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -51,7 +51,7 @@ fault fault_of(audit::finding const& finding)
     }
     auto const detail = finding.detail.empty() ? "" : " (" + finding.detail + ")";
     return fault_of(
-        check, fmt::format("expected {}{}, actual {}", finding.expected, detail, finding.actual),
+        check, std::format("expected {}{}, actual {}", finding.expected, detail, finding.actual),
         {});
 }
 

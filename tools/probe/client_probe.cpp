@@ -5,8 +5,7 @@
 
 #include <sluice/net/tcp_listener.hpp>
 
-#include <fmt/format.h>
-
+#include <format>
 #include <list>
 #include <stdexcept>
 
@@ -82,7 +81,7 @@ private:
         std::unique_ptr<demanding_broker> broker;
         probe_clock::time_point started = probe_clock::now();
 
-        std::string id() const { return fmt::format("seed {}", seed); }
+        std::string id() const { return std::format("seed {}", seed); }
     };
 
     void serve_for(double seconds)
@@ -127,7 +126,7 @@ private:
         auto const product = wire.peer_product();
         results_.add(
             {.id = c->id(),
-             .title = fmt::format("{}, {} messages", product.empty() ? "a client" : product,
+             .title = std::format("{}, {} messages", product.empty() ? "a client" : product,
                                   c->broker->messages()),
              .outcome = std::move(result),
              .seconds = seconds_since(c->started),
@@ -155,7 +154,7 @@ void test_clients(client_probe const& test, report& results, line_output& out)
 {
     client_judge judge{test, results};
     results.set_peer("clients of " + judge.address());
-    out.note(fmt::format("listening on {}", judge.address()));
+    out.note(std::format("listening on {}", judge.address()));
     auto const started = probe_clock::now();
     auto const is_over = [&] {
         std::chrono::duration<double> const elapsed = probe_clock::now() - started;

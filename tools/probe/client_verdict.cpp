@@ -1,6 +1,6 @@
 #include "tools/probe/client_verdict.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -27,7 +27,7 @@ outcome judge_ending(std::string_view what, amqp_error const& why, bool by_clien
     return not_passed(!blames     ? nullptr
                       : by_client ? &checks::refused
                                   : &checks::illegal,
-                      fmt::format("the {} ended the {} with {}", by_client ? "client" : "probe",
+                      std::format("the {} ended the {} with {}", by_client ? "client" : "probe",
                                   what, peer_error_text(why.view())));
 }
 
@@ -36,7 +36,7 @@ outcome judge_silence(client_silence const& silence)
     auto const report = [&](own_check const* broken, std::string_view detail) {
         return not_passed(
             silence.seconds >= client_silence::long_seconds ? broken : nullptr,
-            fmt::format("the client was silent for {:.1f} s {}", silence.seconds, detail),
+            std::format("the client was silent for {:.1f} s {}", silence.seconds, detail),
             silence.diagram);
     };
     if (silence.mid_delivery)
@@ -46,7 +46,7 @@ outcome judge_silence(client_silence const& silence)
     if (silence.resumed)
         return report(nullptr, "although it had credit, and went on when it got more");
     if (silence.unsettled > 0)
-        return report(nullptr, fmt::format("with {} deliveries unsettled", silence.unsettled));
+        return report(nullptr, std::format("with {} deliveries unsettled", silence.unsettled));
     return {};
 }
 

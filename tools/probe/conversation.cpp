@@ -5,9 +5,8 @@
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -53,7 +52,7 @@ engine::session& conversation::begin_session()
 
 engine::link_options conversation::link_options(std::string_view role)
 {
-    engine::link_options o{.name = fmt::format("{}-{}-{}", ledger_.link_prefix(), role, ++links_)};
+    engine::link_options o{.name = std::format("{}-{}-{}", ledger_.link_prefix(), role, ++links_)};
     if (plan_[setting::second] != 0)
         o.rcv_settle_mode = receiver_settle_mode::second;
     std::vector<symbol> capabilities(target_.capabilities.begin(), target_.capabilities.end());
@@ -284,7 +283,7 @@ bool conversation::wait(predicate const& done, milliseconds silence)
 void conversation::require(predicate const& done, std::string_view what)
 {
     if (!wait(done, broker_connection::patience))
-        stop(verdict::inconclusive, fmt::format("waited {} s in vain for {}",
+        stop(verdict::inconclusive, std::format("waited {} s in vain for {}",
                                                 broker_connection::patience.count() / 1000, what));
 }
 
@@ -347,7 +346,7 @@ void conversation::on_outcome(engine::event const& e)
     } else if (!e.code) {  // otherwise its link has ended, and that event follows
         if (state == engine::outcome_kind::rejected || state == engine::outcome_kind::released)
             m.is = sent_message::stage::refused;
-        auto text = fmt::format("the broker did not accept message {}", m.index + 1);
+        auto text = std::format("the broker did not accept message {}", m.index + 1);
         delivery_state stated;
         auto const malformed = decode(e.outgoing->remote_state(), stated);
         if (auto const* const r = std::get_if<rejected>(&stated); !malformed && r && r->error) {
@@ -398,7 +397,7 @@ void conversation::on_ended(std::string_view what, amqp_error const& why, bool b
     auto const lost = !by_peer && why.empty();
     auto const text =
         lost ? "the connection was lost without a close frame"
-             : fmt::format("the {} ended the {} with {}", by_peer ? "broker" : "probe", what,
+             : std::format("the {} ended the {} with {}", by_peer ? "broker" : "probe", what,
                            why.empty() ? "no error" : peer_error_text(why.view()));
     auto const declined =
         by_peer && (!ready_ || refused || why.condition == sluice::condition::not_implemented);

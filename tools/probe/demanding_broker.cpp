@@ -3,7 +3,7 @@
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -83,7 +83,7 @@ std::uint32_t demanding_broker::first_id()
 std::string demanding_broker::settings() const
 {
     std::string out;
-    for (auto const& [name, number] : settings_) out += fmt::format("{}={} ", name, number);
+    for (auto const& [name, number] : settings_) out += std::format("{}={} ", name, number);
     return out + (generous() ? "credit=generous" : "credit=tight");
 }
 
@@ -214,7 +214,7 @@ void demanding_broker::on_attach(engine::link& l)
 {
     auto [address, dynamic] = node_of(l);
     if (dynamic)
-        address = fmt::format("probe-temporary-{}", ++store_.temporary_count);
+        address = std::format("probe-temporary-{}", ++store_.temporary_count);
     auto const full =
         store_.queues.size() >= queue_store::queues_max && !store_.queues.contains(address);
     if (address.empty() || full) {

@@ -5,8 +5,7 @@
 
 #include <sluice/codec/printable.hpp>
 
-#include <fmt/format.h>
-
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools::probe {
@@ -41,7 +40,7 @@ bool is_test_pattern(std::string_view pattern)
 void expectations::add(std::string_view text, std::string_view origin)
 {
     auto const refuse = [&](std::string_view why, std::string_view part) {
-        throw std::invalid_argument{fmt::format("{}: {} '{}'", origin, why, printable(part, 80))};
+        throw std::invalid_argument{std::format("{}: {} '{}'", origin, why, printable(part, 80))};
     };
     auto const intermittent = text.ends_with('?');
     text.remove_suffix(intermittent ? 1 : 0);

@@ -2,10 +2,9 @@
 
 #include <sluice/codec/message.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <charconv>
+#include <format>
 #include <random>
 
 namespace sluice::tools::probe {
@@ -35,7 +34,7 @@ std::uint64_t take_number(std::string_view& text)
 std::string random_token()
 {
     std::random_device entropy;
-    return fmt::format("probe-{:08x}{:08x}", entropy(), entropy());
+    return std::format("probe-{:08x}{:08x}", entropy(), entropy());
 }
 
 bool is_probe_message(bytes_view encoded)
@@ -67,7 +66,7 @@ sent_message& ledger::add(std::size_t link, std::uint32_t body_size)
     m.link = link;
     m.body_size = body_size;
     message content;
-    content.properties.message_id = fmt::format("{}.{}.{}.", token_, run_, m.index);
+    content.properties.message_id = std::format("{}.{}.{}.", token_, run_, m.index);
     content.body = data_body{{body_of(m)}};
     encode(content, m.encoded);
     return m;
@@ -89,7 +88,7 @@ ledger::arrival ledger::check(bytes_view encoded)
     auto const broken = [&](own_check const& check, std::string_view what) {
         return arrival{.message = &m,
                        .broken = &check,
-                       .text = fmt::format("message {} {}", m.index + 1, what)};
+                       .text = std::format("message {} {}", m.index + 1, what)};
     };
     if (m.is == stage::abandoned)
         return broken(checks::aborted, "was abandoned before its last frame, but was delivered");

@@ -10,13 +10,13 @@
 #include "tools/probe/queue_facts.hpp"
 #include "tools/probe/stop_signals.hpp"
 
-#include <fmt/format.h>
-
 #include <cctype>
 #include <cerrno>
+#include <format>
 #include <fstream>
 #include <memory>
 #include <optional>
+#include <print>
 #include <system_error>
 
 namespace sluice::tools::probe {
@@ -53,7 +53,7 @@ void write_report_file(std::optional<std::string> const& file, std::string const
     out << content;
     out.close();
     if (!out)
-        throw std::runtime_error{fmt::format("cannot write the report '{}': {}", *file,
+        throw std::runtime_error{std::format("cannot write the report '{}': {}", *file,
                                              std::generic_category().message(errno))};
 }
 
@@ -62,7 +62,7 @@ check_names ignored_checks(probe_arguments const& a)
     check_names out;
     for (auto const& name : a.ignored) {
         if (!is_check(name))
-            throw std::invalid_argument{fmt::format("--ignore: there is no check '{}'", name)};
+            throw std::invalid_argument{std::format("--ignore: there is no check '{}'", name)};
         out.emplace(name);
     }
     return out;
@@ -108,7 +108,7 @@ broker_target target_of(peer_options const& peer)
     target.hostname = options.hostname.empty() ? target.url.host_for_peer() : options.hostname;
     for (auto const& [name, value] : target.url.options) {
         if (name != "vhost" && name != "hostname")
-            throw std::invalid_argument{fmt::format(
+            throw std::invalid_argument{std::format(
                 "the probe takes only the URL options vhost and hostname, not '{}'", name)};
         target.hostname = name == "vhost" ? "vhost:" + value : value;
     }
@@ -127,11 +127,11 @@ std::string url_with_options(net::url const& url)
     auto out = url.to_string();
     auto separator = '?';
     for (auto const& [name, value] : url.options) {
-        out += fmt::format("{}{}=", std::exchange(separator, '&'), name);
+        out += std::format("{}{}=", std::exchange(separator, '&'), name);
         for (char const c : value) {
             auto const byte = static_cast<unsigned char>(c);
             auto const plain = std::isalnum(byte) != 0 || c == '.' || c == '-' || c == '_';
-            out += plain ? std::string{c} : fmt::format("%{:02X}", byte);
+            out += plain ? std::string{c} : std::format("%{:02X}", byte);
         }
     }
     return out;
@@ -145,7 +145,7 @@ std::string replay_prefix(probe_arguments const& a, broker_target const& target)
                     : shell_quoted(url_with_options(target.url));
     auto const add = [&](std::string_view option, std::string const& value) {
         if (!value.empty())
-            out += fmt::format(" {} {}", option, shell_quoted(value));
+            out += std::format(" {} {}", option, shell_quoted(value));
     };
     auto const& peer = a.peer;
     add("-a", target.address);
@@ -166,8 +166,8 @@ std::string replay_prefix(probe_arguments const& a, broker_target const& target)
     out += peer.tls_insecure ? " --tls-insecure" : "";
     out += peer.allow_plain_unencrypted ? " --allow-plain-unencrypted" : "";
     out += a.zero_ids ? " --zero-ids" : "";
-    out += a.timeout != 1 ? fmt::format(" --timeout {}", a.timeout) : "";
-    out += a.long_timeout ? fmt::format(" --long-timeout {}", *a.long_timeout) : "";
+    out += a.timeout != 1 ? std::format(" --timeout {}", a.timeout) : "";
+    out += a.long_timeout ? std::format(" --long-timeout {}", *a.long_timeout) : "";
     return terminal_text(out);
 }
 
@@ -177,11 +177,11 @@ broker_probe test_of(probe_arguments const& a)
         if (std::ranges::none_of(numbered_cases(),
                                  [&](auto const& c) { return selects(wanted, c.number); }))
             throw std::invalid_argument{
-                fmt::format("--case: there is no case '{}'; --list shows them", wanted)};
+                std::format("--case: there is no case '{}'; --list shows them", wanted)};
     for (auto const& unwanted : a.skipped)
         if (!is_test_pattern(unwanted))
             throw std::invalid_argument{
-                fmt::format("--skip: there is no case '{}'; --list shows them", unwanted)};
+                std::format("--skip: there is no case '{}'; --list shows them", unwanted)};
     broker_probe test{.cases = a.cases,
                       .skipped = a.skipped,
                       .runs_cases = !a.no_cases,
@@ -240,7 +240,7 @@ int probe_broker(probe_arguments const& a)
             test_broker(test, judge, results, out);
         } catch (std::runtime_error const& e) {
             auto const left = broker.leftovers_text();
-            throw cannot_probe{fmt::format("{}{}{}",
+            throw cannot_probe{std::format("{}{}{}",
                                            stop_signals::overdue() ? "interrupted" : e.what(),
                                            left.empty() ? "" : ". ", left)};
         }
@@ -268,7 +268,7 @@ int run_probe(probe_arguments const& a)
 {
     if (a.list) {
         for (auto const& c : numbered_cases())
-            fmt::print("{:<4} [{}] {}\n     {}\n", c.number, c.section, c.title, c.script);
+            std::print("{:<4} [{}] {}\n     {}\n", c.number, c.section, c.title, c.script);
         return 0;
     }
     if (a.listen)

@@ -5,7 +5,7 @@
 #include "tools/audit/report/text.hpp"
 #include "tools/json/text.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -13,15 +13,15 @@ namespace {
 std::string checks_of(outcome const& o)
 {
     std::string out;
-    for (auto const& f : o.faults) out += fmt::format("{}{}", out.empty() ? "" : ", ", f.check);
+    for (auto const& f : o.faults) out += std::format("{}{}", out.empty() ? "" : ", ", f.check);
     return out;
 }
 
 std::string checks_json(outcome const& o)
 {
     std::string out;
-    for (auto const& f : o.faults) out += fmt::format("{}\"{}\"", out.empty() ? "" : ", ", f.check);
-    return fmt::format("[{}]", out);
+    for (auto const& f : o.faults) out += std::format("{}\"{}\"", out.empty() ? "" : ", ", f.check);
+    return std::format("[{}]", out);
 }
 
 markup verdict_tag(verdict v)
@@ -34,7 +34,7 @@ markup verdict_tag(verdict v)
 
 std::string fixed_text(std::string_view entry)
 {
-    return fmt::format("the expected failure {} is fixed; remove it from the list", entry);
+    return std::format("the expected failure {} is fixed; remove it from the list", entry);
 }
 
 markup result_row(test_result const& r)
@@ -62,7 +62,7 @@ void report::add(test_result result)
     auto const listed = result.listed_if_passed || o.worst() != verdict::pass;
     auto remark = o.faults.empty() ? o.note : checks_of(o);
     if (!result.settings.empty() && o.worst() != verdict::pass)
-        remark += fmt::format("{} ({})", o.faults.empty() || o.note.empty() ? "" : "; " + o.note,
+        remark += std::format("{} ({})", o.faults.empty() || o.note.empty() ? "" : "; " + o.note,
                               result.settings);
     if (json_)
         out_.result(json_object{}
@@ -80,7 +80,7 @@ void report::add(test_result result)
     else if (listed)
         write_lines(
             out_, &line_output::result,
-            fit_columns(fmt::format("{:<13} {:<4} {}{}{}", name(o.worst()), result.id,
+            fit_columns(std::format("{:<13} {:<4} {}{}{}", name(o.worst()), result.id,
                                     result.section.empty() ? "" : "[" + result.section + "] ",
                                     result.title, remark.empty() ? "" : ": " + remark),
                         19));
@@ -96,8 +96,8 @@ bool report::has_failure(std::string_view check) const
 
 std::string report::replay_command(fault const& f) const
 {
-    return f.script.empty() ? fmt::format("{} --seed {}", replay_, f.seed)
-                            : fmt::format("{} --replay '{}'", replay_, f.script);
+    return f.script.empty() ? std::format("{} --seed {}", replay_, f.seed)
+                            : std::format("{} --replay '{}'", replay_, f.script);
 }
 
 std::string report::faults_json(outcome const& o) const
@@ -115,16 +115,16 @@ std::string report::faults_json(outcome const& o) const
                    .add("expected", f.expected)
                    .text();
     }
-    return fmt::format("[{}]", out);
+    return std::format("[{}]", out);
 }
 
 std::string report::failure_text(fault const& f) const
 {
-    auto const section = f.section.empty() ? "" : fmt::format(" [{}]", f.section);
-    return fmt::format(
+    auto const section = f.section.empty() ? "" : std::format(" [{}]", f.section);
+    return std::format(
         "{}\n{}\n{}\n{}\n   {}\n{}",
-        fit_columns(fmt::format("{}{} {}: {}", f.check, section, name(f.verdict), f.text)),
-        fit_columns(fmt::format("Rule: {}.", f.rule)),
+        fit_columns(std::format("{}{} {}: {}", f.check, section, name(f.verdict), f.text)),
+        fit_columns(std::format("Rule: {}.", f.rule)),
         f.settings.empty() ? "" : fit_columns("Settings: " + f.settings) + "\n",
         diagram_text(f.diagram), replay_command(f),
         f.hint.empty() ? "" : "\n" + fit_columns(std::string{f.hint}) + "\n");
@@ -156,7 +156,7 @@ std::string report::counts() const
     std::string out;
     for (std::size_t i = 0; i < counts_.size(); ++i)
         if (counts_[i] > 0)
-            out += fmt::format("{}{} {}", out.empty() ? "" : ", ", counts_[i], verdict_names[i]);
+            out += std::format("{}{} {}", out.empty() ? "" : ", ", counts_[i], verdict_names[i]);
     return out.empty() ? "no results" : out;
 }
 
@@ -192,7 +192,7 @@ void report::print_summary()
                                .add("error", error_)
                                .text());
     write_lines(out_, &line_output::result,
-                "\n" + fit_columns(fmt::format("{}: {}", peer_, counts())));
+                "\n" + fit_columns(std::format("{}: {}", peer_, counts())));
 }
 
 std::string report::junit() const
@@ -212,7 +212,7 @@ std::string report::junit() const
         } else if (o.worst() != verdict::pass) {
             test.result = junit_result::skipped;
             test.message =
-                fmt::format("{}: {}", name(o.worst()), o.faults.empty() ? o.note : checks_of(o));
+                std::format("{}: {}", name(o.worst()), o.faults.empty() ? o.note : checks_of(o));
         }
         suite.add(test);
     }

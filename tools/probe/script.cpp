@@ -2,10 +2,9 @@
 
 #include "net/text_decoder.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <charconv>
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools::probe {
@@ -69,11 +68,11 @@ std::uint32_t number_in(std::string_view word, word_rule const& rule)
     std::uint32_t n = 0;
     auto const [rest, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), n);
     if (rule.max == 0)
-        throw std::invalid_argument{fmt::format("'{}' takes no number", rule.name)};
+        throw std::invalid_argument{std::format("'{}' takes no number", rule.name)};
     if (failed != std::errc{} || rest != digits.data() + digits.size() || n < rule.min
         || n > rule.max)
         throw std::invalid_argument{
-            fmt::format("'{}' needs a number from {} to {}", word, rule.min, rule.max)};
+            std::format("'{}' needs a number from {} to {}", word, rule.min, rule.max)};
     return n;
 }
 
@@ -88,7 +87,7 @@ void add_word(script& to, std::string_view word)
     else if (v != verb_rules.end())
         to.steps.push_back({static_cast<verb>(v - verb_rules.begin()), number_in(word, *v)});
     else
-        throw std::invalid_argument{fmt::format("'{}' is neither a setting nor a step", word)};
+        throw std::invalid_argument{std::format("'{}' is neither a setting nor a step", word)};
 }
 
 std::uint32_t some_number(dice& d, verb v, std::uint32_t size_max)
@@ -114,11 +113,11 @@ std::string script::text() const
     std::string out;
     for (std::size_t i = 0; i < settings.size(); ++i)
         if (settings[i] != setting_rules[i].usual)
-            out += fmt::format(" {}={}", setting_rules[i].name, settings[i]);
+            out += std::format(" {}={}", setting_rules[i].name, settings[i]);
     for (auto const& s : steps) {
         auto const& rule = rule_of(s.verb);
-        out += rule.max == 0 ? fmt::format(" {}", rule.name)
-                             : fmt::format(" {}:{}", rule.name, s.number);
+        out += rule.max == 0 ? std::format(" {}", rule.name)
+                             : std::format(" {}:{}", rule.name, s.number);
     }
     return out.empty() ? "sync" : out.substr(1);
 }
@@ -135,7 +134,7 @@ script parse_script(std::string_view text)
     }
     if (out.steps.size() > script::steps_max)
         throw std::invalid_argument{
-            fmt::format("a script has at most {} steps", script::steps_max)};
+            std::format("a script has at most {} steps", script::steps_max)};
     return out;
 }
 

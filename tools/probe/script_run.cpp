@@ -1,8 +1,7 @@
 #include "tools/probe/script_run.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <thread>
 
 namespace sluice::tools::probe {
@@ -125,7 +124,7 @@ void script_run::abandon(verb how, std::uint32_t size)
     }
     broker_.leave(sender, how == verb::end);
     if (!arrives(checks::answer, [&] { return sender.over(); }))
-        stall(checks::answer, fmt::format("the broker did not answer {}",
+        stall(checks::answer, std::format("the broker did not answer {}",
                                           how == verb::end ? "an end" : "a detach"));
 }
 
@@ -163,7 +162,7 @@ void script_run::receive()
     if (messages.only_presettled_queued())
         broker_.stop(verdict::inconclusive,
                      "a settled message did not arrive; the broker may drop those");
-    stall(checks::missing, fmt::format("the link has credit {}, but {} messages were not delivered",
+    stall(checks::missing, std::format("the link has credit {}, but {} messages were not delivered",
                                        broker_.receiver().credit(), messages.outstanding()));
 }
 
@@ -177,7 +176,7 @@ void script_run::drain(std::uint32_t credit)
         return broker_.receiver().stop_drain();
     if (broker_.mid_delivery())
         stall(checks::partial, "during a drain, the broker began a delivery and did not finish it");
-    stall(checks::drain, fmt::format("the broker neither used nor returned {} credits",
+    stall(checks::drain, std::format("the broker neither used nor returned {} credits",
                                      broker_.receiver().credit()));
 }
 
@@ -205,7 +204,7 @@ bool script_run::answer_has_echo(bool on_link)
         broker_.session().request_flow(true);
     if (!arrives(checks::echo, [&] { return flows != before; }))
         stall(checks::echo,
-              fmt::format("no flow answered an echo on the {}", on_link ? "link" : "session"));
+              std::format("no flow answered an echo on the {}", on_link ? "link" : "session"));
     return seen.peer_echoes != echoes;
 }
 
@@ -350,7 +349,7 @@ request_frames::request script_run::unanswered(own_check const& check)
 
 void script_run::stall(own_check const& check, std::string const& text)
 {
-    broker_.accuse(check, fmt::format("{} (waited {:.1f} s)", text, seconds_since(silent_since_)),
+    broker_.accuse(check, std::format("{} (waited {:.1f} s)", text, seconds_since(silent_since_)),
                    before_stall_);
     throw conversation::stopped{};
 }

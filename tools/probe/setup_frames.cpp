@@ -1,21 +1,20 @@
 #include "tools/probe/setup_frames.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
 
 std::string link_terms_text(attach const& a)
 {
-    auto out = fmt::format(" snd-settle-mode={} rcv-settle-mode={}",
+    auto out = std::format(" snd-settle-mode={} rcv-settle-mode={}",
                            a.snd_settle_mode == sender_settle_mode::mixed     ? "mixed"
                            : a.snd_settle_mode == sender_settle_mode::settled ? "settled"
                                                                               : "unsettled",
                            a.rcv_settle_mode == receiver_settle_mode::second ? "second" : "first");
     if (a.max_message_size.value_or(0) != 0)
-        out += fmt::format(" max-message-size={}", *a.max_message_size);
+        out += std::format(" max-message-size={}", *a.max_message_size);
     return out;
 }
 
@@ -26,7 +25,7 @@ sequence_row lone_row(traced_frame const& frame)
     return {.time = frame.time,
             .direction = frame.direction,
             .frames = std::to_string(frame.number),
-            .title = fmt::format("{}, channel {}", frame.name, frame.header.channel),
+            .title = std::format("{}, channel {}", frame.name, frame.header.channel),
             .fields = frame.fields(),
             .omission_follows = true};
 }
@@ -49,7 +48,7 @@ void setup_frames::add(traced_frame const& frame)
     entry added{.row = lone_row(frame), .name = frame.name, .channel = frame.header.channel};
     if (auto const* const b = std::get_if<begin>(&frame.content)) {
         added.remote_channel = b->remote_channel;
-        added.row.fields += fmt::format(" handle-max={}", b->handle_max.value);
+        added.row.fields += std::format(" handle-max={}", b->handle_max.value);
     } else if (auto const* const a = std::get_if<attach>(&frame.content)) {
         auto const to_server =
             (a->role == role::sender) == (frame.direction == audit::direction::from_client);

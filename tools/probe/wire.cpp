@@ -4,7 +4,8 @@
 #include <sluice/codec/frame.hpp>
 
 #include <boost/asio/error.hpp>
-#include <fmt/format.h>
+
+#include <format>
 
 namespace sluice::tools::probe {
 namespace {
@@ -115,7 +116,7 @@ void audited_wire::collect_findings()
         if (std::ranges::count(audited_.faults, found.check, &fault::check) == 0) {
             found.diagram = setup_.with_grounds(history_.diagram(&f), f);
             if (found.check == checks::receiver_count.name)
-                found.text += fmt::format("; the sender attached with initial-delivery-count {}",
+                found.text += std::format("; the sender attached with initial-delivery-count {}",
                                           setup_.initial_delivery_count(f));
             audited_.faults.push_back(std::move(found));
         }

@@ -13,8 +13,8 @@
 #include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
-#include <fmt/format.h>
-
+#include <format>
+#include <print>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -50,7 +50,7 @@ rabbitmq_node node_to_manage(topology_action action, topology_settings const& s)
 
 topology_result queue_result(rabbitmq::queue_info const& q)
 {
-    topology_result r{fmt::format("{} queue '{}': {}, {}", printable(q.type), printable(q.name),
+    topology_result r{std::format("{} queue '{}': {}, {}", printable(q.type), printable(q.name),
                                   counted(q.message_count, "message"),
                                   counted(q.consumer_count, "consumer"))};
     r.json.add("name", q.name).add("type", q.type).add("durable", q.durable);
@@ -67,11 +67,11 @@ topology_result queue_result(rabbitmq::queue_info const& q)
 topology_result action_result(char const* done, rabbitmq_node const& node,
                               std::optional<std::uint64_t> messages = std::nullopt)
 {
-    topology_result r{fmt::format("{} the {} '{}'", done, node.is_queue ? "queue" : "exchange",
+    topology_result r{std::format("{} the {} '{}'", done, node.is_queue ? "queue" : "exchange",
                                   printable(node.name))};
     r.json.add("name", node.name);
     if (messages) {
-        r.text += fmt::format(": {} removed", counted(*messages, "message"));
+        r.text += std::format(": {} removed", counted(*messages, "message"));
         r.json.add("messages", *messages);
     }
     return r;
@@ -89,14 +89,14 @@ topology_result stat_result(client::connection const& on, rabbitmq::queue_info c
 try {
     auto r = queue_result(confirm_counts(on, queue, leader_patience));
     if (queue.type == "stream")
-        fmt::print(stderr, "sluice rabbitmq: a stream's message count lags by some seconds, and "
+        std::print(stderr, "sluice rabbitmq: a stream's message count lags by some seconds, and "
                            "its consumers are not counted\n");
     r.json.add("counts_confirmed", queue.type != "stream");
     return r;
 } catch (std::runtime_error const& e) {
-    fmt::print(stderr, "sluice rabbitmq: warning: {}\n", e.what());
+    std::print(stderr, "sluice rabbitmq: warning: {}\n", e.what());
     auto r = queue_result(queue);
-    r.text = fmt::format("quorum queue '{}': counts unknown", printable(queue.name));
+    r.text = std::format("quorum queue '{}': counts unknown", printable(queue.name));
     r.json.add("counts_confirmed", false);
     return r;
 }
@@ -120,9 +120,9 @@ void check_guards(client::connection const& on, rabbitmq::queue_info const& repo
 {
     auto const queue = confirm_counts(on, reported, leader_patience);
     if ((s.if_empty && queue.message_count != 0) || queue.consumer_count != 0)
-        throw std::runtime_error{fmt::format("kept the {}", queue_result(queue).text)};
+        throw std::runtime_error{std::format("kept the {}", queue_result(queue).text)};
     if (queue.type == "stream" && (s.if_unused || stream_has_messages(on, queue.name)))
-        throw std::runtime_error{fmt::format(
+        throw std::runtime_error{std::format(
             "kept the stream '{}': {}", printable(queue.name),
             s.if_unused ? "RabbitMQ does not count its consumers, so --if-unused cannot be checked"
                         : "it has messages")};
@@ -138,7 +138,7 @@ topology_result delete_queue_if_allowed(client::connection const& on,
     } catch (boost::system::system_error const& e) {
         if (e.code() == make_error_code(error::not_found)) {
             auto r = absence_result(
-                node, fmt::format("there is no queue '{}'; nothing changed", printable(node.name)));
+                node, std::format("there is no queue '{}'; nothing changed", printable(node.name)));
             r.json.add("messages", std::uint64_t{0}).add("existed", false);
             return r;
         }
@@ -162,7 +162,7 @@ topology_result manage(client::connection const& on, topology_action action,
     case topology_action::bind: broker.bind(binding); return action_result("bound", node);
     case topology_action::unbind:
         broker.unbind(binding);
-        return absence_result(node, fmt::format("'{}' has no binding from '{}' with the key '{}' "
+        return absence_result(node, std::format("'{}' has no binding from '{}' with the key '{}' "
                                                 "now; RabbitMQ does not say whether it had one",
                                                 printable(node.name), printable(s.source),
                                                 printable(s.key)));
@@ -174,7 +174,7 @@ topology_result manage(client::connection const& on, topology_action action,
             return delete_queue_if_allowed(on, broker, node, s);
         broker.delete_exchange(node.name);
         return absence_result(
-            node, fmt::format(
+            node, std::format(
                       "there is no exchange '{}' now; RabbitMQ does not say whether there was one",
                       printable(node.name)));
     case topology_action::declare: break;
@@ -209,7 +209,7 @@ int run_topology(topology_action action, topology_settings const& s)
     auto const container = s.peer.container();
     auto const connection = s.peer.connect(*container);
     auto const result = manage(connection, action, node, s, std::move(arguments));
-    fmt::print("{}\n", s.json ? result.json.text() : result.text);
+    std::print("{}\n", s.json ? result.json.text() : result.text);
     connection.close();
     return 0;
 }

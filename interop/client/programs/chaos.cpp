@@ -8,7 +8,9 @@
 
 #include <CLI/CLI.hpp>
 
+#include <format>
 #include <optional>
+#include <print>
 
 namespace {
 
@@ -31,28 +33,28 @@ int report(settings const& s, interop::load_counts const& c,
            sluice::test::chaos_counts const& faults, std::string fault, bool done,
            std::size_t grown)
 {
-    fmt::print("seed {}: {} connections, {} resets, {} cuts, {} half-closes, {} delays\n{}\n",
+    std::print("seed {}: {} connections, {} resets, {} cuts, {} half-closes, {} delays\n{}\n",
                s.seed, faults.connections, faults.resets, faults.cuts, faults.half_closes,
                faults.delays, interop::text_of(c));
-    fmt::print("memory grew by {} KiB in the second half\n", grown / 1024);
+    std::print("memory grew by {} KiB in the second half\n", grown / 1024);
     std::vector<std::string> wrong;
     auto const require = [&](bool holds, std::string text) {
         if (!holds)
             wrong.push_back(std::move(text));
     };
     require(done, "calls or messages were still under way in the end");
-    require(c.lost == 0, fmt::format("{} accepted messages were never received", c.lost));
-    require(c.failed == 0, fmt::format("{} sends failed", c.failed));
-    require(c.out_of_order == 0, fmt::format("{} came out of order", c.out_of_order));
+    require(c.lost == 0, std::format("{} accepted messages were never received", c.lost));
+    require(c.failed == 0, std::format("{} sends failed", c.failed));
+    require(c.out_of_order == 0, std::format("{} came out of order", c.out_of_order));
     require(!s.exactly_once || c.repeated == 0,
             "exactly once was asked for, and something came twice");
     require(fault.empty(), fault);
     require(c.received >= s.least_messages,
-            fmt::format("fewer than {} messages", s.least_messages));
+            std::format("fewer than {} messages", s.least_messages));
     require(faults.broken() >= s.least_cuts,
-            fmt::format("fewer than {} connections were broken", s.least_cuts));
+            std::format("fewer than {} connections were broken", s.least_cuts));
     require(grown < 64u << 20, "memory grows");
-    for (auto const& text : wrong) fmt::print(stderr, "chaos (seed {}): {}\n", s.seed, text);
+    for (auto const& text : wrong) std::print(stderr, "chaos (seed {}): {}\n", s.seed, text);
     return wrong.empty() ? 0 : 1;
 }
 
@@ -63,18 +65,18 @@ int run(settings s)
         node.emplace();
         s.port = node->listen("127.0.0.1", 0).value();
     }
-    fmt::print("seed {}\n", s.seed);
+    std::print("seed {}\n", s.seed);
     std::fflush(stdout);
     sluice::test::chaos_proxy proxy{s.port,
                                     {.seed = s.seed, .octets_min = 1, .octets_max = s.octets_max}};
     proxy.set_faults(false);  // until everything stands
-    auto const url = fmt::format("amqp://{}127.0.0.1:{}", s.credentials, proxy.port());
+    auto const url = std::format("amqp://{}127.0.0.1:{}", s.credentials, proxy.port());
     interop::load_run load{{.sender_url = url,
                             .receiver_url = url,
                             .address = "test.chaos",
                             .mode = s.first ? sluice::receiver_settle_mode::first
                                             : sluice::receiver_settle_mode::second,
-                            .run = fmt::format("{:x}", s.seed)}};
+                            .run = std::format("{:x}", s.seed)}};
     load.start();
     proxy.set_faults(true);
     auto const begun = clock_type::now();
@@ -95,7 +97,7 @@ int run(settings s)
         if (clock_type::now() < told + 10s)
             continue;
         told = clock_type::now();
-        fmt::print("{:4.0f} s: {} broken; {}\n",
+        std::print("{:4.0f} s: {} broken; {}\n",
                    std::chrono::duration<double>{told - begun}.count(), proxy.counts().broken(),
                    interop::text_of(load.counts(), "not yet received"));
         std::fflush(stdout);
@@ -104,10 +106,10 @@ int run(settings s)
     load.stop_sending();
     auto const done = load.wait_until_done(60s);
     if (!done)
-        fmt::print(stderr, "{}", load.under_way());
+        std::print(stderr, "{}", load.under_way());
     for (unsigned i = 0; !done && node && i < 3; ++i)
-        if (auto const q = node->read(fmt::format("test.chaos.{}", i)))
-            fmt::print(stderr, "  queue {}: {} messages, {} ready\n", i, q->length, q->ready);
+        if (auto const q = node->read(std::format("test.chaos.{}", i)))
+            std::print(stderr, "  queue {}: {} messages, {} ready\n", i, q->length, q->ready);
     auto const now = interop::resident();
     auto const result =
         report(s, load.counts(), proxy.counts(), load.fault(), done, now > half ? now - half : 0);
@@ -136,7 +138,7 @@ int main(int argc, char** argv)
     try {
         return run(s);
     } catch (std::exception const& e) {
-        fmt::print(stderr, "chaos (seed {}): {}\n", s.seed, e.what());
+        std::print(stderr, "chaos (seed {}): {}\n", s.seed, e.what());
         return 1;
     }
 }

@@ -5,12 +5,10 @@
 #include "tools/audit/capture/reader.hpp"
 #include "tools/common/progress.hpp"
 
-#include <fmt/chrono.h>
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <ctime>
 #include <filesystem>
+#include <format>
 #include <map>
 #include <memory>
 #include <optional>
@@ -77,9 +75,9 @@ void capture_audit::read(std::string const& file, std::unique_ptr<capture_input>
     try {
         while (auto const p = reader->next()) packet(*p);
     } catch (truncated_capture const& e) {
-        report_.remark(fmt::format("{}: {}", e.what(), file));
+        report_.remark(std::format("{}: {}", e.what(), file));
     } catch (std::runtime_error const& e) {
-        report_.failure(fmt::format("cannot read the rest of {}: {}", file, e.what()));
+        report_.failure(std::format("cannot read the rest of {}: {}", file, e.what()));
     }
 }
 
@@ -193,7 +191,7 @@ void capture_audit::make_room()
     std::sort(order.begin(), order.end());
     order.resize(order.size() / 4);
     if (std::get<bool>(order.back()))
-        report_.failure(fmt::format("more than {} connections were open at once: the longest idle "
+        report_.failure(std::format("more than {} connections were open at once: the longest idle "
                                     "were not followed further",
                                     grouped(captured_connections_max)));
     for (auto const& [matters, time, k] : order) {
@@ -227,26 +225,26 @@ void capture_audit::finish()
     }
     connections_.clear();
     if (other_connections_ != 0 && options_.ports.empty())
-        report_.remark(fmt::format("{} other TCP connections were not looked at (--port N treats "
+        report_.remark(std::format("{} other TCP connections were not looked at (--port N treats "
                                    "connections to port N as AMQP)",
                                    other_connections_));
     for (auto const& [type, count] : unsupported_)
-        report_.failure(fmt::format("skipped {} whose {}", counted(count, "packet"),
+        report_.failure(std::format("skipped {} whose {}", counted(count, "packet"),
                                     unsupported_link_text(type)));
     if (fragments_ != 0)
-        report_.remark(fmt::format("{} IP fragments were skipped", fragments_));
+        report_.remark(std::format("{} IP fragments were skipped", fragments_));
     if (cut_ != 0)
         report_.remark(
-            fmt::format("{} packets are too short to be read: capture whole packets (-s 0)", cut_));
+            std::format("{} packets are too short to be read: capture whole packets (-s 0)", cut_));
 }
 
 std::string capture_audit::describe() const
 {
     if (!first_)
         return "no packets";
-    auto const seconds = static_cast<std::time_t>(first_->count() / 1'000'000);
-    return fmt::format("{} packets from {:%Y-%m-%dT%H:%M:%SZ} on, {:.1f} s", packets_,
-                       fmt::gmtime(seconds), std::chrono::duration<double>(last_).count());
+    std::chrono::sys_seconds const start{std::chrono::seconds{first_->count() / 1'000'000}};
+    return std::format("{} packets from {:%Y-%m-%dT%H:%M:%SZ} on, {:.1f} s", packets_,
+                       start, std::chrono::duration<double>(last_).count());
 }
 
 }  // namespace
@@ -263,9 +261,9 @@ std::string audit_capture_series(std::span<std::string const>& files,
     audit.finish();
     auto const names =
         count == 1 ? files.front()
-                   : fmt::format("{} and {}", files.front(), counted(count - 1, "more file"));
+                   : std::format("{} and {}", files.front(), counted(count - 1, "more file"));
     files = files.subspan(count);
-    return fmt::format("{}, {}", names, audit.describe());
+    return std::format("{}, {}", names, audit.describe());
 }
 
 void sort_rotated_captures(std::vector<std::string>& files)

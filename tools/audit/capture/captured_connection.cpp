@@ -4,9 +4,8 @@
 #include "tools/audit/preamble.hpp"
 #include "tools/common/progress.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <string_view>
 #include <utility>
 
@@ -282,7 +281,7 @@ void captured_connection::follow(stream_framing framing, std::string_view unread
     if (unreadable.empty() && (settings_.from_start || at_header))
         stream_->recognize_start();
     if (!settings_.from_start && !at_header && unreadable.empty())
-        report_.remark(fmt::format(
+        report_.remark(std::format(
             "#{} begins before the capture: rules that depend on earlier frames were not checked",
             stream_->number()));
     for (auto const& e : std::exchange(early_, {})) {
@@ -317,17 +316,17 @@ void captured_connection::end(std::string how)
 void captured_connection::remark_losses(std::uint64_t number)
 {
     if (ignored_resets_ != 0)
-        report_.remark(fmt::format("#{}: ignored {} with a wrong sequence number", number,
+        report_.remark(std::format("#{}: ignored {} with a wrong sequence number", number,
                                    counted(ignored_resets_, "TCP reset")));
     for (auto const d : {direction::from_client, direction::from_server}) {
         auto const& c = tcp_->counters(d);
         if (c.lost != 0)
             report_.remark(
-                fmt::format("#{} {}: {} bytes are missing from the capture, so some rules could "
+                std::format("#{} {}: {} bytes are missing from the capture, so some rules could "
                             "not be checked (run tcpdump with -B 65536 -s 0)",
                             number, audit::name(d), c.lost));
         if (c.retransmitted + c.out_of_order != 0)
-            report_.remark(fmt::format("#{} {}: {} TCP segments retransmitted, {} out of order; "
+            report_.remark(std::format("#{} {}: {} TCP segments retransmitted, {} out of order; "
                                        "each byte was checked once, in order",
                                        number, audit::name(d), c.retransmitted, c.out_of_order));
     }

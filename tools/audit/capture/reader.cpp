@@ -5,13 +5,13 @@
 #include "tools/audit/capture/pcapng_reader.hpp"
 #include "tools/audit/capture/tcp_segment.hpp"
 
-#include <fmt/format.h>
 #ifndef _WIN32
 #include <pcap/pcap.h>
 #endif
 
 #include <array>
 #include <cstdio>
+#include <format>
 #include <new>
 #include <utility>
 
@@ -94,7 +94,7 @@ void refuse_other_compression(std::string_view magic)
     }};
     for (auto const& [start, name, command] : formats)
         if (magic.starts_with(start))
-            throw std::runtime_error{fmt::format(
+            throw std::runtime_error{std::format(
                 "it is compressed with {}; use `{} FILE | sluice audit -`", name, command)};
 }
 
@@ -107,7 +107,7 @@ std::string unsupported_link_text(int link_type)
 #else
     auto const* const name = ::pcap_datalink_val_to_name(link_type);
 #endif
-    return fmt::format("link type is {}; Ethernet, loopback, Linux cooked (the device `any`) and "
+    return std::format("link type is {}; Ethernet, loopback, Linux cooked (the device `any`) and "
                        "raw IP can be read",
                        name != nullptr ? name : std::to_string(link_type));
 }
@@ -122,7 +122,7 @@ std::unique_ptr<capture_input> open_input(std::string const& file)
         refuse_other_compression(magic);
         return input;
     } catch (std::runtime_error const& e) {
-        throw std::runtime_error{fmt::format("cannot read {} as a capture: {}", file, e.what())};
+        throw std::runtime_error{std::format("cannot read {} as a capture: {}", file, e.what())};
     }
 }
 
@@ -149,7 +149,7 @@ std::unique_ptr<capture_reader> open_capture(std::string const& file,
         return std::make_unique<pcap_reader>(std::move(input));
 #endif
     } catch (std::runtime_error const& e) {
-        throw std::runtime_error{fmt::format("cannot read {} as a capture: {}", file, e.what())};
+        throw std::runtime_error{std::format("cannot read {} as a capture: {}", file, e.what())};
     }
 }
 

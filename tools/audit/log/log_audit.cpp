@@ -7,10 +7,9 @@
 #include "tools/audit/log/repeated_frames.hpp"
 #include "tools/common/progress.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <filesystem>
+#include <format>
 #include <stdexcept>
 #include <utility>
 
@@ -76,10 +75,10 @@ std::string log_audit::line_list::text() const
 {
     std::string out = count == 1 ? "line" : "lines";
     for (auto const& line : first)
-        out += fmt::format("{} {}", &line == first.data() ? "" : ",", line);
+        out += std::format("{} {}", &line == first.data() ? "" : ",", line);
     return count == first.size()
                ? out
-               : fmt::format("{} and {} more", out, grouped(count - first.size()));
+               : std::format("{} and {} more", out, grouped(count - first.size()));
 }
 
 log_audit::log_audit(log_options const& options, audit_report& report)
@@ -351,7 +350,7 @@ void log_audit::make_room()
               [](auto const& a, auto const& b) { return a->last_line < b->last_line; });
     all.resize(all.size() / 4);
     for (auto& c : all) retire(std::move(c), "not followed further");
-    report_.failure(fmt::format("more than {} connections were open at line {}: the longest idle "
+    report_.failure(std::format("more than {} connections were open at line {}: the longest idle "
                                 "were not followed further",
                                 grouped(connections_max), line_));
 }
@@ -392,18 +391,18 @@ void log_audit::add_failures()
     // Only some of the cut lines of a bare format show it.
     if (unreadable_.count + frames_unread_ > frames_read_
         || (bare_cuts_ > 1 && 4 * bare_cuts_ > frames_read_))
-        report_.failure(fmt::format("most frames could not be read. {}", plain_text_advice));
+        report_.failure(std::format("most frames could not be read. {}", plain_text_advice));
     else if (unreadable_errors_.count != 0)
-        report_.failure(fmt::format("{}: an error could not be read. {}", unreadable_errors_.text(),
+        report_.failure(std::format("{}: an error could not be read. {}", unreadable_errors_.text(),
                                     plain_text_advice));
     else if (is_lost(flows_) || is_lost(transfers_))
-        report_.failure(fmt::format("most {} could not be read. {}",
+        report_.failure(std::format("most {} could not be read. {}",
                                     is_lost(flows_) ? "flows" : "transfers", plain_text_advice));
     if (is_reversed_)
         return report_.failure("the newest line is first, so rules and stalls were not checked: "
                                "reverse the log, for example with tac");
     for (auto const& [format, line] : mixed_since_)
-        report_.failure(fmt::format(
+        report_.failure(std::format(
             "a second connection begins at line {}, and a log of {} does not tell connections "
             "apart: from there on, only errors are shown",
             line, format->name));
@@ -413,7 +412,7 @@ void log_audit::add_remarks()
 {
     auto const list = [&](line_list const& lines, std::string_view text) {
         if (lines.count != 0)
-            report_.remark(fmt::format("{}: {}", lines.text(), text));
+            report_.remark(std::format("{}: {}", lines.text(), text));
     };
     if (unattributed_.count != 0 && !is_reversed_)
         report_.skipped(
@@ -437,7 +436,7 @@ void log_audit::add_remarks()
     if (first_bare_cut_ != 0)
         report_.skipped(
             skipped_checks::rules_and_stalls,
-            fmt::format(
+            std::format(
                 "line {} is cut short or wrapped. In a log of Sluice, others may be too without a "
                 "sign of it, so rules and stalls were not checked",
                 first_bare_cut_));
@@ -473,9 +472,9 @@ std::string log_audit::finish()
     std::string names;
     for (auto const* const format : formats_)
         names.append(names.empty() ? "" : " and ").append(format->name);
-    auto out = fmt::format("a log of {}, {}", names, counted(line_, "line"));
+    auto out = std::format("a log of {}, {}", names, counted(line_, "line"));
     if (clock_.has_times())
-        out += fmt::format(", {:.1f} s", std::chrono::duration<double>{last_time_}.count());
+        out += std::format(", {:.1f} s", std::chrono::duration<double>{last_time_}.count());
     return out;
 }
 
@@ -493,16 +492,16 @@ std::string audit_log(std::string const& file, capture_input& input, log_options
         } while (!text.empty());
     } catch (std::runtime_error const& e) {
         if (!audit.recognised())
-            throw std::runtime_error{fmt::format("cannot read {}: {}", file, e.what())};
-        report.failure(fmt::format("cannot read the rest of {}: {}", file, e.what()));
+            throw std::runtime_error{std::format("cannot read {}: {}", file, e.what())};
+        report.failure(std::format("cannot read the rest of {}: {}", file, e.what()));
     }
     if (audit.recognised())
-        return fmt::format("{}, {}", file, audit.finish());
+        return std::format("{}, {}", file, audit.finish());
     std::string names;
     for (auto const& format : log_formats())
         names.append(names.empty() ? "" : ", ").append(format.name);
     throw std::runtime_error{
-        fmt::format("cannot read {}: unknown file format. It is not a pcap or pcapng capture, and "
+        std::format("cannot read {}: unknown file format. It is not a pcap or pcapng capture, and "
                     "no line has a frame as these programs log it: {}. {}. For any other program, "
                     "audit its peer's log, a capture, or live traffic with --listen and --forward",
                     file, names, plain_text_advice)};

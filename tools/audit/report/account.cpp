@@ -1,12 +1,11 @@
 // Ranking and listing facts.
 #include "tools/audit/report/account.hpp"
 
+#include "tools/common/comma_list.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/json/text.hpp"
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
-
+#include <format>
 #include <iterator>
 
 namespace sluice::tools {
@@ -17,8 +16,8 @@ std::string subject_text(link_description const& about)
     if (!about.is_link)
         return about.connection->label;
     auto const [words, name] = link_words(about);
-    return name.empty() ? fmt::format("{} on {}", words, about.connection->label)
-                        : fmt::format("{} '{}' on {}", words, name, about.connection->label);
+    return name.empty() ? std::format("{} on {}", words, about.connection->label)
+                        : std::format("{} '{}' on {}", words, name, about.connection->label);
 }
 
 }  // namespace
@@ -62,7 +61,7 @@ std::vector<std::string> audit_account::lines() const
     std::vector<std::string> out;
     show(
         [&](fact const& f) {
-            out.push_back(fmt::format("{}: {}{}:", f.prefix, subject_text(f.about), f.when));
+            out.push_back(std::format("{}: {}{}:", f.prefix, subject_text(f.about), f.when));
             out.push_back("   " + f.text);
         },
         [&](std::string const& text) { out.push_back(text); });
@@ -76,7 +75,7 @@ std::string audit_account::text(fact_kind kind, std::uint64_t count) const
     for (auto const& [weight, f] : of(kind).facts) {
         if (++shown > count || shown > shown_max)
             break;
-        out += fmt::format("{}{}: {}\n", subject_text(f.about), f.when, f.text);
+        out += std::format("{}{}: {}\n", subject_text(f.about), f.when, f.text);
     }
     return out;
 }
@@ -90,7 +89,7 @@ std::string audit_account::totals() const
         parts.push_back(counted(count(fact_kind::blocked), "stall"));
     if (links_with_rejections_ != 0)
         parts.push_back("rejections on " + counted(links_with_rejections_, "link"));
-    return fmt::format("{}", fmt::join(parts, ", "));
+    return comma_list(parts);
 }
 
 std::string audit_account::json_lines() const

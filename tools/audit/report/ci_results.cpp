@@ -6,7 +6,7 @@
 #include "tools/audit/report/text.hpp"
 #include "tools/common/progress.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools {
 
@@ -14,10 +14,10 @@ void ci_results::add_finding(audit::finding const& f, std::string const& where)
 {
     constexpr std::size_t excerpt_max = 200;
     if (++finding_count_ <= audit_account::shown_max)
-        findings_ += fmt::format(
+        findings_ += std::format(
             "{}: {}: {} [{}]: expected {}{}, actual {}\n", where, finding_location(f),
             f.rule_name(), f.section(), f.expected,
-            f.detail.empty() ? "" : fmt::format(" ({})", peer_excerpt(f.detail, excerpt_max)),
+            f.detail.empty() ? "" : std::format(" ({})", peer_excerpt(f.detail, excerpt_max)),
             peer_excerpt(f.actual, excerpt_max));
 }
 

@@ -6,10 +6,9 @@
 #include "tools/common/progress.hpp"
 #include "tools/json/text.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <array>
+#include <format>
 
 namespace sluice::tools {
 namespace {
@@ -40,8 +39,8 @@ std::string stall_time_text(link_stall const& stall)
 {
     if (stall.to == audit::time_point{})
         return " at the end";
-    return stall.to_the_end ? fmt::format(" for {}, until the end", duration_text(stall.length()))
-                            : fmt::format(" for {}, from {:.3f} s", duration_text(stall.length()),
+    return stall.to_the_end ? std::format(" for {}, until the end", duration_text(stall.length()))
+                            : std::format(" for {}, from {:.3f} s", duration_text(stall.length()),
                                           in_seconds(stall.from));
 }
 
@@ -103,10 +102,10 @@ fact error_fact(link_description about, peer_error const& e, std::string_view pl
              .prefix = "error",
              .label = e.performative == "sasl-outcome" ? "Login refused" : "Error",
              .css_class = "failed",
-             .text = fmt::format("The {} {}{}{}.", sender, e.action, e.error ? ": " : "",
+             .text = std::format("The {} {}{}{}.", sender, e.action, e.error ? ": " : "",
                                  peer_error_text(e.error, description_max))};
     if (e.time != audit::time_point{})
-        out.when = fmt::format(" at {:.3f} s", in_seconds(e.time));
+        out.when = std::format(" at {:.3f} s", in_seconds(e.time));
     out.when += place;
     auto json = fact_json("error", about);
     json.add("time", in_seconds(e.time)).add("in", e.performative);
@@ -147,7 +146,7 @@ fact stall_fact(link_description about, link_stall const& stall, std::uint64_t t
         json.add("unsettled", stall.unsettled).add("times", times);
     out.json = json.add("text", out.text).text();
     if (times > 1 && !stall.brief)
-        out.text += fmt::format(" This happened {}.", counted(times, "time"));
+        out.text += std::format(" This happened {}.", counted(times, "time"));
     out.about = std::move(about);
     return out;
 }

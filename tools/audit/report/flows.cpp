@@ -4,9 +4,8 @@
 #include "tools/audit/report/facts.hpp"
 #include "tools/audit/report/page.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <functional>
 #include <utility>
 
@@ -20,7 +19,7 @@ std::size_t side_of(traced_frame const& frame) noexcept
 
 std::string ended_by(traced_frame const& frame, std::string_view action)
 {
-    return fmt::format("the {} {}", sender_name(frame.direction), action);
+    return std::format("the {} {}", sender_name(frame.direction), action);
 }
 
 /// Without begin or attach, the two halves of a session or link are paired by a guess: the one
@@ -186,7 +185,7 @@ flow_tracker::link_ptr flow_tracker::guess_link(session& s, std::size_t side, ha
         auto& about = l->timeline->about;
         about.estimated = true;
         if (about.name.empty())
-            about.name = fmt::format("channel {} handle {}", *s.numbers[side], h.value);
+            about.name = std::format("channel {} handle {}", *s.numbers[side], h.value);
     }
     s.has_lone_half[l->sender] = std::ranges::any_of(
         s.links, [&](auto const& any) { return is_rival(*any) && is_lone_half(*any); });
@@ -488,7 +487,7 @@ void flow_tracker::on_error(traced_frame const& frame, peer_error const& e)
     auto const s = channels_[side].find(frame.header.channel);
     if (auto const* const f = std::get_if<detach>(&frame.content)) {
         about.is_link = about.estimated = true;
-        about.name = fmt::format("channel {} handle {}", frame.header.channel, f->handle.value);
+        about.name = std::format("channel {} handle {}", frame.header.channel, f->handle.value);
         if (s != channels_[side].end()) {
             auto const& handles = s->second->handles[side];
             if (auto const l = handles.find(f->handle.value);

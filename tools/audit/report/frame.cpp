@@ -4,10 +4,9 @@
 #include <sluice/codec/printable.hpp>
 #include <sluice/codec/reader.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <array>
+#include <format>
 
 namespace sluice::tools {
 namespace {
@@ -32,9 +31,9 @@ std::string delivery_state_text(raw_value encoding)
     std::string out = names[state.index()];
     if (auto const* const t = std::get_if<transactional_state>(&state))
         if (delivery_state inner; !decode(t->outcome, inner) && inner.index() != 0)
-            out += fmt::format("({})", names[inner.index()]);
+            out += std::format("({})", names[inner.index()]);
     if (auto const* const r = std::get_if<rejected>(&state); r && r->error)
-        out += fmt::format("({})", peer_excerpt(r->error->condition.text));
+        out += std::format("({})", peer_excerpt(r->error->condition.text));
     return out;
 }
 
@@ -116,7 +115,7 @@ private:
     }
     void add(std::string_view name, std::string const& text)
     {
-        add(fmt::format("{}={}", name, text), !text.empty());
+        add(std::format("{}={}", name, text), !text.empty());
     }
     void add(std::string_view name, handle h) { add(name, h.value); }
     template <class T>
@@ -194,7 +193,7 @@ std::string peer_error_text(std::optional<error_view> const& error, std::size_t 
         return {};
     auto out = peer_excerpt(error->condition.text);
     if (auto const description = peer_error_description(*error, description_max))
-        out += fmt::format(" ({})", *description);
+        out += std::format(" ({})", *description);
     return out;
 }
 

@@ -1,9 +1,8 @@
 // Recording frames and choosing those of a diagram.
 #include "tools/audit/report/history.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <utility>
 
 namespace sluice::tools {
@@ -126,19 +125,19 @@ sequence_row frame_history::row_of(entry const& e, audit::finding const* finding
         row.fields = traced_frame{{.number = e.last, .body = e.performative}}.fields();
     if (e.id && finding != nullptr && is_about_transfer_ids(finding->rule)) {
         auto const first = e.id->value() - static_cast<std::uint32_t>(e.count - 1);
-        auto const run = e.count == 1 ? "" : fmt::format(" (first: {})", first);
-        row.fields.insert(0, fmt::format("transfer-id={}{} ", e.id->value(), run));
+        auto const run = e.count == 1 ? "" : std::format(" (first: {})", first);
+        row.fields.insert(0, std::format("transfer-id={}{} ", e.id->value(), run));
     }
     if (e.last != 0)
         row.frames = std::to_string(e.last);
     if (e.first != e.last) {
-        row.frames = fmt::format("{}-{}", e.first, e.last);
-        row.title += fmt::format(" x{}", e.count);
+        row.frames = std::format("{}-{}", e.first, e.last);
+        row.title += std::format(" x{}", e.count);
         if (!row.fields.empty())
             row.fields.insert(0, "latest: ");
     }
     if (e.channel)
-        row.title += fmt::format(", channel {}", *e.channel);
+        row.title += std::format(", channel {}", *e.channel);
     row.at_fault = finding != nullptr && finding->direction == e.direction
                    && finding->frame == e.last
                    && (finding->performative == e.name || e.name == "unreadable frame"

@@ -5,6 +5,8 @@
 
 #include <sluice/codec/printable.hpp>
 
+#include <format>
+
 namespace sluice::tools {
 namespace {
 
@@ -103,7 +105,7 @@ markup diagram_markup(sequence_diagram const& rows)
 
 std::string html_document(markup const& body, std::string_view title)
 {
-    return fmt::format("{}{}{}{}</body></html>\n", document_start,
+    return std::format("{}{}{}{}</body></html>\n", document_start,
                        markup{}.add("<title>{}</title>\n", title).html(), document_style,
                        body.html());
 }

@@ -3,8 +3,7 @@
 
 #include "tools/audit/report/history.hpp"
 
-#include <fmt/format.h>
-
+#include <format>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -19,9 +18,9 @@ class markup {
 
 public:
     template <class... T>
-    markup& add(fmt::format_string<inserted<T>...> pattern, T const&... arguments)
+    markup& add(std::format_string<inserted<T>...> pattern, T const&... arguments)
     {
-        html_ += fmt::format(pattern, insert(arguments)...);
+        html_ += std::format(pattern, insert(arguments)...);
         return *this;
     }
 

@@ -6,9 +6,8 @@
 
 #include <sluice/codec/printable.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 #include <stdexcept>
 
 namespace sluice::tools {
@@ -20,14 +19,14 @@ void known_findings::add(std::string_view text, std::string_view origin)
     auto const colon = text.find(':');
     auto const side = without_blanks(text.substr(0, colon));
     if (colon == std::string_view::npos || (side != "client" && side != "server"))
-        throw std::invalid_argument{fmt::format(
+        throw std::invalid_argument{std::format(
             "{}: write client:RULE or server:RULE, such as client:delivery-count-early, not '{}'",
             origin, printable(text, 80))};
     auto const name = without_blanks(text.substr(colon + 1));
     auto const all = audit::rules();
     auto const rule = std::ranges::find(all, name, &audit::rule_info::name);
     if (rule == all.end())
-        throw std::invalid_argument{fmt::format("{}: there is no rule '{}'; --rules lists them",
+        throw std::invalid_argument{std::format("{}: there is no rule '{}'; --rules lists them",
                                                 origin, printable(name, 80))};
     auto const d = side == "client" ? audit::direction::from_client : audit::direction::from_server;
     std::erase_if(entries_,
@@ -50,7 +49,7 @@ std::vector<std::string> known_findings::unmatched() const
     std::vector<std::string> out;
     for (auto const& e : entries_)
         if (e.needed)
-            out.push_back(fmt::format("{}:{}", sender_name(e.direction), audit::info(e.rule).name));
+            out.push_back(std::format("{}:{}", sender_name(e.direction), audit::info(e.rule).name));
     return out;
 }
 

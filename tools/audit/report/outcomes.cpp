@@ -2,12 +2,11 @@
 #include "tools/audit/report/outcomes.hpp"
 
 #include "tools/audit/report/frame.hpp"
+#include "tools/common/comma_list.hpp"
 #include "tools/common/progress.hpp"
 
-#include <fmt/format.h>
-#include <fmt/ranges.h>
-
 #include <algorithm>
+#include <format>
 #include <numeric>
 
 namespace sluice::tools {
@@ -66,9 +65,9 @@ std::string outcome_tally::text() const
     auto const list = [](texts& to, std::uint64_t n, std::string_view what, texts const& details) {
         if (n == 0)
             return;
-        to.push_back(fmt::format("{} {}", grouped(n), what));
+        to.push_back(std::format("{} {}", grouped(n), what));
         if (!details.empty())
-            to.back() += fmt::format(" ({})", fmt::join(details, ", "));
+            to.back() += std::format(" ({})", comma_list(details));
     };
     texts reasons;
     list(reasons, count(delivery_fate::unsettled), "unsettled", {});
@@ -84,9 +83,9 @@ std::string outcome_tally::text() const
     list(parts, count(delivery_fate::unknown), "that could not be followed", {});
     if (parts.empty())
         return "No deliveries.";
-    return fmt::format(
+    return std::format(
         "{} {}: {}.{}", grouped(deliveries()), deliveries() == 1 ? "delivery" : "deliveries",
-        fmt::join(parts, ", "),
+        comma_list(parts),
         transactional_ ? " An outcome in a transaction holds only if that was committed." : "");
 }
 

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <format>
 #include <vector>
 
 namespace sluice::tools {
@@ -58,8 +59,8 @@ private:
 std::string axis_number(std::int64_t n)
 {
     auto const real = static_cast<double>(n);
-    return real >= 1e9   ? fmt::format("{:.1f} G", real / 1e9)
-           : real >= 1e6 ? fmt::format("{:.1f} M", real / 1e6)
+    return real >= 1e9   ? std::format("{:.1f} G", real / 1e9)
+           : real >= 1e6 ? std::format("{:.1f} M", real / 1e6)
                          : grouped(static_cast<std::uint64_t>(n));
 }
 
@@ -76,7 +77,7 @@ void link_plot::draw_time_axis()
             out_.add("<path class=axis d='M{0} 26V{1}'/><text x={0} y={2} text-anchor=middle>{3} "
                      "s</text>",
                      x(tick), baseline(unsettled) + 5, baseline(unsettled) + 19,
-                     fmt::format("{:.{}f}", tick, std::max(0, -exponent)));
+                     std::format("{:.{}f}", tick, std::max(0, -exponent)));
     }
 }
 
@@ -107,19 +108,19 @@ void link_plot::draw_curve(std::vector<time_series::bucket> const& buckets, int 
     auto const end_run = [&](int at) {
         if (run.empty())
             return;
-        curve += fmt::format("{}H{}", run, at);
-        area += fmt::format("{}H{}V{}H{}Z", run, at, base, start);
+        curve += std::format("{}H{}", run, at);
+        area += std::format("{}H{}V{}H{}Z", run, at, base, start);
         run.clear();
     };
     for (auto const& b : buckets) {
         if (b.high != time_series::unknown) {
             if (run.empty()) {
                 start = x(b.from);
-                run = fmt::format("M{} {}", start, y(b.high));
+                run = std::format("M{} {}", start, y(b.high));
             }
-            run += fmt::format("H{}V{}", x(b.from), y(b.high));
+            run += std::format("H{}V{}", x(b.from), y(b.high));
             if (y(b.low) != y(b.high))
-                run += fmt::format("V{}V{}", y(b.low), y(std::max(b.last, b.low)));
+                run += std::format("V{}V{}", y(b.low), y(std::max(b.last, b.low)));
         }
         if (b.last == time_series::unknown)
             end_run(x(b.to));
@@ -149,7 +150,7 @@ void link_plot::draw_stall(link_stall const& stall)
     auto const label = label_of(stall.cause);
     auto const start = x(stall.from);
     auto const width = std::max(x(stall.to) - start - 1, 4);
-    auto const caption = fmt::format("{}, {}", label.name, duration_text(stall.length()));
+    auto const caption = std::format("{}, {}", label.name, duration_text(stall.length()));
     out_.add("<g class='stall {}'><title>{}, from {:.3f} s</title>", label.css_class, caption,
              in_seconds(stall.from));
     out_.add(

@@ -8,10 +8,9 @@
 
 #include <sluice/codec/printable.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <filesystem>
+#include <format>
 
 namespace sluice::tools {
 namespace {
@@ -24,22 +23,22 @@ std::string described(audit::identity const& who)
 {
     if (who.container_id.empty())
         return "(no open seen)";
-    auto text = fmt::format("'{}'", who.container_id);
+    auto text = std::format("'{}'", who.container_id);
     if (!who.product.empty())
-        text += fmt::format(", product '{}'", who.product);
+        text += std::format(", product '{}'", who.product);
     if (!who.version.empty())
-        text += fmt::format(", version '{}'", who.version);
+        text += std::format(", version '{}'", who.version);
     return text;
 }
 
 std::string finding_paragraph(std::string const& heading, audit::finding const& f,
                               frame_history const* history)
 {
-    auto out = fmt::format(
+    auto out = std::format(
         "{}\n{}\n{}\n", fit_columns(heading),
-        fit_columns(fmt::format("   {} [{}] {}: {}", f.rule_name(), f.section(),
+        fit_columns(std::format("   {} [{}] {}: {}", f.rule_name(), f.section(),
                                 audit::name(f.severity), audit::info(f.rule).says)),
-        fit_columns(fmt::format("   expected {}{}, actual {}", f.expected,
+        fit_columns(std::format("   expected {}{}, actual {}", f.expected,
                                 f.detail.empty() ? "" : " (" + f.detail + ")", f.actual)));
     if (history != nullptr)
         out += "\n" + diagram_text(history->diagram(&f));
@@ -70,8 +69,8 @@ void audit_report::begin_log(std::string name)
 
 std::string audit_report::label(audited_connection const& c) const
 {
-    auto const number = c.number() == 0 ? "from" : fmt::format("#{},", c.number());
-    auto out = fmt::format("connection {} {} to {}", number, c.client_, c.server_);
+    auto const number = c.number() == 0 ? "from" : std::format("#{},", c.number());
+    auto out = std::format("connection {} {} to {}", number, c.client_, c.server_);
     if (!files_.empty())
         out += " in " + std::filesystem::path{files_.rbegin()->second}.filename().string();
     return out;
@@ -98,7 +97,7 @@ std::string audit_report::packet_text(std::uint64_t packet) const
     if (packet == 0)
         return {};
     auto const [file, number] = locate(packet);
-    return fmt::format(" ({} {}{})", unit_, number,
+    return std::format(" ({} {}{})", unit_, number,
                        files_.size() > 1 ? " of " + printable(file) : "");
 }
 
@@ -150,14 +149,14 @@ void audit_report::print(audited_connection& c, audit::finding const& f, std::ui
     if (options_.diagrams)
         write_lines(
             out_, &line_output::result,
-            finding_paragraph(fmt::format("#{} {}{}", c.number(), finding_location(f), place), f,
+            finding_paragraph(std::format("#{} {}{}", c.number(), finding_location(f), place), f,
                               history));
     else
-        out_.result(fmt::format("#{} {}{}", c.number(), f.text(), place));
+        out_.result(std::format("#{} {}{}", c.number(), f.text(), place));
     if (shown == options_.shown_max)
         write_lines(
             out_, &line_output::note,
-            fit_columns(fmt::format("#{} further findings of {} in this direction are only counted "
+            fit_columns(std::format("#{} further findings of {} in this direction are only counted "
                                     "(--findings 0 prints all)",
                                     c.number(), f.rule_name())));
 }
@@ -205,7 +204,7 @@ void audit_report::keep(row r)
 void audit_report::unchecked(std::unique_ptr<audited_connection> c, std::string why, bool fails)
 {
     auto const had_failed = has_failed_;
-    failure(fmt::format("#{} {} -> {}: {}", c->number(), c->client_, c->server_, why));
+    failure(std::format("#{} {} -> {}: {}", c->number(), c->client_, c->server_, why));
     has_failed_ = had_failed || fails;
 }
 
@@ -266,19 +265,19 @@ void audit_report::print_connections()
               [](row const& a, row const& b) { return a.number < b.number; });
     for (auto const& r : rows_) {
         table("");
-        table(fmt::format("#{} {} -> {}  {}", r.number, r.client, r.server, r.how));
+        table(std::format("#{} {} -> {}  {}", r.number, r.client, r.server, r.how));
         for (auto const d : {audit::direction::from_client, audit::direction::from_server}) {
             auto const& sent = r.totals.directions[index(d)];
-            table(fmt::format("   {}  {}, {}, {}{}", audit::name(d), counted(sent.frames, "frame"),
+            table(std::format("   {}  {}, {}, {}{}", audit::name(d), counted(sent.frames, "frame"),
                               counted(sent.transfers, "transfer"), counted(sent.flows, "flow"),
                               sent.unchecked == 0 ? ""
                                                   : ", " + grouped(sent.unchecked) + " unchecked"));
         }
         if (r.totals.violations + r.totals.suspicious != 0) {
-            table(fmt::format("   {}, {} suspicious", counted(r.totals.violations, "violation"),
+            table(std::format("   {}, {} suspicious", counted(r.totals.violations, "violation"),
                               grouped(r.totals.suspicious)));
-            table(fmt::format("   client {}", described(r.who[0])));
-            table(fmt::format("   server {}", described(r.who[1])));
+            table(std::format("   client {}", described(r.who[0])));
+            table(std::format("   server {}", described(r.who[1])));
         }
         if (options_.page != nullptr)
             options_.page->add_connection(
@@ -293,13 +292,13 @@ void audit_report::print_rules()
     if (findings() + known_ == 0)
         return;
     table("");
-    table(fmt::format("{:<27} {:<7} {:<10} {:<6} {:>6}  {}", "rule", "section", "severity", "by",
+    table(std::format("{:<27} {:<7} {:<10} {:<6} {:>6}  {}", "rule", "section", "severity", "by",
                       "count", "first seen"));
     for (auto const& rule : audit::rules())
         for (auto const d : {audit::direction::from_client, audit::direction::from_server}) {
             auto const& t = by_rule_[index(d)][static_cast<std::size_t>(rule.rule)];
             if (t.count != 0)
-                table(fmt::format("{:<27} {:<7} {:<10} {:<6} {:>6}  #{} frame {}", rule.name,
+                table(std::format("{:<27} {:<7} {:<10} {:<6} {:>6}  #{} frame {}", rule.name,
                                   rule.section, audit::name(rule.severity),
                                   index(d) == 0 ? "client" : "server", t.count, t.connection,
                                   t.frame));
@@ -308,7 +307,7 @@ void audit_report::print_rules()
 
 std::string audit_report::verdict() const
 {
-    auto text = fmt::format("{}: {}, {} suspicious{}; {}, {}",
+    auto text = std::format("{}: {}, {} suspicious{}; {}, {}",
                             status() == audit_status::findings ? "FINDINGS"
                             : has_failed_ || frames_ == 0 ? "NOT CHECKED"
                             : has_skipped_                     ? "PARTLY CHECKED"
@@ -327,14 +326,14 @@ std::vector<std::string> audit_report::all_remarks(bool is_last) const
         remarks.emplace_back("no AMQP 1.0 frames were checked");
     for (auto const& [name, count] : other_protocols_)
         remarks.push_back(
-            fmt::format("{} used {}, not AMQP: not checked", counted(count, "connection"), name));
+            std::format("{} used {}, not AMQP: not checked", counted(count, "connection"), name));
     if (is_last)
         for (auto const& entry : options_.known.unmatched())
-            remarks.push_back(fmt::format("the expected finding {} did not occur", entry));
+            remarks.push_back(std::format("the expected finding {} did not occur", entry));
     remarks.insert(remarks.end(), remarks_.begin(), remarks_.end());
     auto const count = [&](std::uint64_t n, std::string_view noun, std::string_view what) {
         if (n != 0)
-            remarks.push_back(fmt::format("{} {}", counted(n, noun), what));
+            remarks.push_back(std::format("{} {}", counted(n, noun), what));
     };
     count(remarks_dropped_, "more remark", "not shown");
     count(checked_ - rows_.size(), "more connection", "not listed");
@@ -360,10 +359,10 @@ void audit_report::summary(std::string const& title, bool is_last)
     paragraph(remarks);
     table("");
     if (auto const totals = account.totals(); !totals.empty())
-        table(fmt::format("{} (see above); the verdict is only about conformance", totals));
+        table(std::format("{} (see above); the verdict is only about conformance", totals));
     table(verdict());
     if (options_.tests != nullptr && (has_failed_ || frames_ == 0))
-        options_.tests->add_error(fmt::format("{}: {}", title, remarks.front()));
+        options_.tests->add_error(std::format("{}: {}", title, remarks.front()));
     if (options_.tests != nullptr && dropped_ != 0)
         options_.tests->add_error(counted(dropped_, "finding") + " not recorded");
     if (options_.page == nullptr)

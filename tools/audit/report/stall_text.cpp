@@ -4,7 +4,7 @@
 #include "tools/audit/report/subject.hpp"
 #include "tools/common/progress.hpp"
 
-#include <fmt/format.h>
+#include <format>
 
 namespace sluice::tools {
 namespace {
@@ -20,7 +20,7 @@ std::string explain_no_credit(link_stall const& stall, bool consumer)
         return "The server granted no credit. Brokers apply this backpressure when a queue is full "
                "or memory or disk is low.";
     if (stall.unsettled != 0)
-        return fmt::format(
+        return std::format(
             "The client held {}{} and granted no more credit. Its prefetch is probably full: "
             "settle messages sooner, or raise the prefetch.",
             unsettled_text(stall), stall.whole_history ? "" : ", not counting any earlier ones,");
@@ -37,7 +37,7 @@ std::string explain_unknown(link_stall const& stall)
 {
     if (!stall.in_flight)
         return "The report cannot tell why, because the recording lacks earlier frames.";
-    return fmt::format("The link had {} and a credit of {}. The report cannot tell why it waited, "
+    return std::format("The link had {} and a credit of {}. The report cannot tell why it waited, "
                        "because TCP had not acknowledged its last frames.",
                        unsettled_text(stall),
                        stall.credit < 0 ? "unknown size"
@@ -49,14 +49,14 @@ std::string explain_outage(link_stall const& stall)
     auto const* const sending = sender_name(stall.outage_direction);
     auto const* const receiving = sender_name(audit::opposite(stall.outage_direction));
     if (stall.cause == stall_cause::tcp_window)
-        return fmt::format("The {} stopped reading from its socket, and its TCP window closed. "
+        return std::format("The {} stopped reading from its socket, and its TCP window closed. "
                            "This blocks the whole connection.",
                            receiving);
     if (stall.cause == stall_cause::unacknowledged)
-        return fmt::format("The {}'s data was not acknowledged, although TCP retransmitted it. The "
+        return std::format("The {}'s data was not acknowledged, although TCP retransmitted it. The "
                            "network drops packets, or the {}'s host is down.",
                            sending, receiving);
-    return fmt::format("The proxy could not write to the {}. It cannot tell whether that side "
+    return std::format("The proxy could not write to the {}. It cannot tell whether that side "
                        "stopped reading or the network is down.",
                        receiving);
 }
@@ -88,24 +88,24 @@ std::string explain_stall(link_stall const& stall, audit::direction d)
     auto const* const receiving = sender_name(audit::opposite(d));
     switch (stall.cause) {
     case stall_cause::sender_idle:
-        return fmt::format("The {} had a credit of {} and sent nothing.{}", sending,
+        return std::format("The {} had a credit of {} and sent nothing.{}", sending,
                            grouped(static_cast<std::uint64_t>(stall.credit)),
                            consumer ? " The queue may be empty, or a selector or another consumer "
                                       "may leave no messages for this link."
                                     : "");
     case stall_cause::drained:
-        return fmt::format("The {} drained its credit, and no message was available. The {} "
+        return std::format("The {} drained its credit, and no message was available. The {} "
                            "cannot send until it gets new credit.",
                            receiving, sending);
     case stall_cause::attach_pending:
         return "One side attached the link, and the other had not replied.";
     case stall_cause::session_window:
-        return fmt::format("The {}'s incoming-window was used up. This blocks every link on which "
+        return std::format("The {}'s incoming-window was used up. This blocks every link on which "
                            "it receives in the session, even with credit.",
                            receiving);
     case stall_cause::no_credit: return explain_no_credit(stall, consumer);
     case stall_cause::partial_delivery:
-        return fmt::format("The {} sent part of a message and then stopped. Later messages on the "
+        return std::format("The {} sent part of a message and then stopped. Later messages on the "
                            "link wait behind it.",
                            sending);
     case stall_cause::tcp_window:

@@ -3,9 +3,8 @@
 
 #include <sluice/codec/printable.hpp>
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <format>
 
 namespace sluice::tools {
 namespace {
@@ -69,21 +68,21 @@ std::string diagram_text(sequence_diagram const& rows)
     std::size_t time_width = 4;
     std::size_t frame_width = 5;
     for (auto const& row : rows) {
-        time_width = std::max(time_width, fmt::formatted_size("{:.6f}", in_seconds(row.time)));
+        time_width = std::max(time_width, std::formatted_size("{:.6f}", in_seconds(row.time)));
         frame_width = std::max(frame_width, row.frames.size());
     }
     auto const margin = 3 + time_width + 1 + frame_width + 1;
     auto const inner = audit_columns - margin - 2;
-    auto out = fmt::format("   {:>{}} {:>{}} client{:>{}}\n", "time", time_width, "frame",
+    auto out = std::format("   {:>{}} {:>{}} client{:>{}}\n", "time", time_width, "frame",
                            frame_width, "server", inner - 4);
     auto const between_lifelines = [&](std::string_view line) {
-        out += fmt::format("{:{}}|   {:{}}|\n", "", margin, line, inner - 3);
+        out += std::format("{:{}}|   {:{}}|\n", "", margin, line, inner - 3);
     };
     for (auto const& row : rows) {
         bool const rightward = row.direction == audit::direction::from_client;
-        auto arrow = fmt::format("{}- {} ", rightward ? '-' : '<', row.title);
+        auto arrow = std::format("{}- {} ", rightward ? '-' : '<', row.title);
         arrow.resize(inner - 1, '-');
-        out += fmt::format("{:3}{:>{}.6f} {:>{}} |{}{}|\n", row.at_fault ? ">>" : "",
+        out += std::format("{:3}{:>{}.6f} {:>{}} |{}{}|\n", row.at_fault ? ">>" : "",
                            in_seconds(row.time), time_width, row.frames, frame_width, arrow,
                            rightward ? '>' : '-');
         for (std::string_view fields = row.fields; !fields.empty();)
