@@ -1,5 +1,5 @@
 # Sluice: one library target per layer, and their tests when this is the top-level project.
-cmake_minimum_required(VERSION 3.25...4.4)
+cmake_minimum_required(VERSION 4.4)
 # Before project(), which gives it a value: somebody who asks for no build type wants a fast library.
 if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR
    AND NOT DEFINED CMAKE_BUILD_TYPE AND NOT DEFINED ENV{CMAKE_BUILD_TYPE})
@@ -11,7 +11,7 @@ project(sluice
     LANGUAGES CXX)
 
 # The number in the soname. Increment it when the ABI changes; the test compat.interface checks this.
-set(SLUICE_ABI_VERSION 15)
+set(SLUICE_ABI_VERSION 16)
 
 # version.hpp is not generated, so that include/ is complete without a build.
 math(EXPR version_number "${PROJECT_VERSION_MAJOR} * 10000 + ${PROJECT_VERSION_MINOR} * 100 + ${PROJECT_VERSION_PATCH}")
@@ -21,6 +21,7 @@ if(NOT version_macros STREQUAL "#define SLUICE_VERSION ${version_number};#define
 endif()
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
+include(SluiceToolchain)
 include(GNUInstallDirs)
 include(SluiceLayer)
 include(SluiceExportOnly)
@@ -37,8 +38,8 @@ option(SLUICE_WERROR "Treat warnings as errors" OFF)
 if(PROJECT_IS_TOP_LEVEL)
     # Off: a plain configure needs what the library needs. The presets turn on what developers want;
     # docs/guides/install.md has the packages of each.
-    option(SLUICE_TOOLS "Build the sluice command (CLI11, fmt, libpcap)" OFF)
-    option(SLUICE_DEMO "Define the program of ./dev demo, even without the command (CLI11, fmt)" OFF)
+    option(SLUICE_TOOLS "Build the sluice command (CLI11, libpcap)" OFF)
+    option(SLUICE_DEMO "Define the program of ./dev demo, even without the command (CLI11)" OFF)
     option(SLUICE_EXAMPLES "Build the examples" OFF)
     option(SLUICE_TESTS "Build the unit tests (GoogleTest)" OFF)
     set(SLUICE_TEST_LAYERS "" CACHE STRING
@@ -49,7 +50,7 @@ if(PROJECT_IS_TOP_LEVEL)
     option(SLUICE_EDITING "Precompile the driver's headers, and compile files that differ from HEAD alone" OFF)
     option(SLUICE_PROPTESTS "Build the property tests (GoogleTest, RapidCheck)" OFF)
     set(SLUICE_PROPTEST_FOLDER "" CACHE STRING "Build only the property tests in these folders of proptests/; empty: all")
-    option(SLUICE_INTEROP "Build the programs that run against real brokers (CLI11, fmt)" OFF)
+    option(SLUICE_INTEROP "Build the programs that run against real brokers (CLI11)" OFF)
     option(SLUICE_BENCH "Build the benchmarks (Google Benchmark; an optimised build only)" OFF)
     option(SLUICE_FUZZ "Build the fuzz targets (clang only)" OFF)
     find_program(SLUICE_CCACHE ccache)

@@ -109,7 +109,7 @@ function(sluice_add_layer name)
         FILE_SET HEADERS BASE_DIRS ${PROJECT_SOURCE_DIR}/include FILES ${headers})
     # Headers that only the layer's own sources see.
     target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)
-    target_compile_features(${target} PUBLIC cxx_std_20)
+    target_compile_features(${target} PUBLIC cxx_std_23)
     set_target_properties(${target} PROPERTIES
         CXX_EXTENSIONS OFF
         EXPORT_NAME ${name}
@@ -185,7 +185,7 @@ function(sluice_add_shared)
     target_include_directories(sluice_shared INTERFACE
         $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>
         $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
-    target_compile_features(sluice_shared INTERFACE cxx_std_20)
+    target_compile_features(sluice_shared INTERFACE cxx_std_23)
     set_target_properties(sluice_shared PROPERTIES
         OUTPUT_NAME sluice
         EXPORT_NAME shared

@@ -22,7 +22,7 @@ if(MINGW)
 endif()
 
 # The language standard, warnings and other flags for our own code. They are PRIVATE, so they do not reach a user's
-# targets: the public headers need only C++20.
+# targets.
 function(sluice_set_warnings target)
     target_compile_features(${target} PRIVATE cxx_std_23)
     if(MSVC)
@@ -31,10 +31,6 @@ function(sluice_set_warnings target)
         target_compile_definitions(${target} PRIVATE _CRT_SECURE_NO_WARNINGS)
     else()
         target_compile_options(${target} PRIVATE -Wall -Wextra -Wpedantic -Wconversion)
-    endif()
-    # g++ 12 mistakes an optimised `"text" + std::string` for an overlapping copy (GCC bug 105651).
-    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-        target_compile_options(${target} PRIVATE -Wno-restrict)
     endif()
     # g++ 16 inlines only one of the operators new and delete of Asio's coroutine frames, and then reports a mismatch.
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND target MATCHES "^sluice_(rabbitmq|azure|tools)$|^bench_")

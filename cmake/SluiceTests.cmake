@@ -218,7 +218,7 @@ if(tested_layers)
     sluice_need(GTest SLUICE_TESTS libgtest-dev)
     include(GoogleTest)
     # Under Wine, GoogleTest takes the path for CMake's list of tests as relative and writes into the source folder.
-    if(WIN32 AND CMAKE_CROSSCOMPILING AND CMAKE_VERSION VERSION_GREATER_EQUAL 3.31)
+    if(WIN32 AND CMAKE_CROSSCOMPILING)
         set(discovery_options DISCOVERY_EXTRA_ARGS --gtest_output=)
     endif()
     # Clang also keeps the templates that the fixtures instantiate.
@@ -260,11 +260,6 @@ foreach(layer IN LISTS tested_layers)
     endif()
     if(MINGW)
         target_link_options(${target} PRIVATE LINKER:--wrap=malloc)  # for the heap counter
-    endif()
-    # Recent libc++ marks future::get nodiscard, and tests call it to see what it throws.
-    if(layer IN_LIST threaded_layers AND CMAKE_CXX_COMPILER_ID MATCHES "Clang"
-       AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 22)
-        target_compile_options(${target} PRIVATE -Wno-unused-result)
     endif()
     sluice_unite(${target} ${test_files_max})
     if(layer STREQUAL "tools")
@@ -382,7 +377,7 @@ if(SLUICE_FUZZ)
     if(NOT CMAKE_CXX_COMPILER_ID MATCHES "Clang")
         message(FATAL_ERROR
             "SLUICE_FUZZ needs clang, for libFuzzer is part of it; this is ${CMAKE_CXX_COMPILER}. "
-            "Use the preset asan, or turn SLUICE_FUZZ off.")
+            "Use the preset fuzz, or turn SLUICE_FUZZ off.")
     endif()
     file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/fuzz/*.cpp)
     if(TARGET sluice_tools)
@@ -551,7 +546,7 @@ function(sluice_add_interop_programs)
             set(library sluice_node)
         endif()
         sluice_add_program(interop_${name} NAME ${name} FOLDER interop SOURCES ${source}
-            LIBRARIES ${library} fmt::fmt CLI11::CLI11)
+            LIBRARIES ${library} CLI11::CLI11)
         target_include_directories(interop_${name} PRIVATE ${PROJECT_SOURCE_DIR}/interop ${PROJECT_SOURCE_DIR}/tests)
         sluice_link_proton(interop_${name})
         if(NOT name STREQUAL "reproducer")  # it has to be fast to show anything
@@ -561,7 +556,6 @@ function(sluice_add_interop_programs)
 endfunction()
 
 if(SLUICE_INTEROP AND layers)
-    sluice_need(fmt SLUICE_INTEROP libfmt-dev)
     sluice_need(CLI11 SLUICE_INTEROP libcli11-dev)
     file(GLOB suites CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/*/tests.cmake)
     foreach(suite IN LISTS suites ITEMS ${PROJECT_SOURCE_DIR}/bench/tests.cmake)
@@ -588,7 +582,7 @@ endif()
 # These tests spend their time in the compiler, which runs faster on huge pages.
 get_directory_property(compiling_tests TESTS)
 list(FILTER compiling_tests INCLUDE REGEX
-    "^(bench.syntax.*|compat.(build|interface)|house.(another_compiler|compiler_options|.*_consumer|packages|plugin))$")
+    "^(bench.syntax.*|compat.(build|interface)|house.(compiler_options|.*_consumer|packages|plugin))$")
 set_property(TEST ${compiling_tests} APPEND PROPERTY
     ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864)
 
@@ -601,3 +595,17 @@ foreach(test IN LISTS scripted_tests)
         set_tests_properties(${test} PROPERTIES COST ${timeout})
     endif()
 endforeach()
+
+# Groups of programs, for ./dev ci.
+get_directory_property(all_targets BUILDSYSTEM_TARGETS)
+block()
+    set(groups examples house_programs)
+    set(patterns "^(example_|guide_|sluice_engine_small_loop$)" "^(suite_samples|state_machines)$")
+    foreach(group pattern IN ZIP_LISTS groups patterns)
+        set(members ${all_targets})
+        list(FILTER members INCLUDE REGEX "${pattern}")
+        if(members)
+            add_custom_target(all_${group} DEPENDS ${members})
+        endif()
+    endforeach()
+endblock()

@@ -1,5 +1,6 @@
-# The toolchain file of the presets that use clang: the lowest installed version from 16 on.
-foreach(version RANGE 16 49)
-    find_program(CMAKE_CXX_COMPILER clang++-${version})
-endforeach()
-find_program(CMAKE_CXX_COMPILER clang++ REQUIRED)
+# The toolchain file of the presets that use clang.
+include(${CMAKE_CURRENT_LIST_DIR}/SluiceClang.cmake)
+sluice_find_clang(CMAKE_CXX_COMPILER)
+if(NOT CMAKE_CXX_COMPILER)
+    message(FATAL_ERROR "This preset needs clang 22 or later, as the command clang++-22 or clang++")
+endif()

@@ -1,13 +1,9 @@
 # shellcheck shell=bash
 # Finds and installs the system packages of ./dev. The caller defines say and die.
 #
-# A requirement has the name of its Debian package. In a name, CLANG stands for the version of clang.
-# The names boost and jdk stand for any version that is recent enough.
-#
-# Debian 12's g++, CMake and Python build everything and run the quick tier. The brokers, the clients of other libraries
-# and the other tests need current toolchains.
+# A requirement has the name of its Debian package. The names boost and jdk stand for any version that is recent enough.
 
-boost_minor_min=81 gcc_min=12 clang_min=16 jdk_min=25 maven_min=3.10 go_min=1.27 node_min=26 python_current=3.15
+boost_minor_min=81 gcc_min=16 clang=22 cmake_min=4.4 python_min=3.15 jdk_min=25 maven_min=3.10 go_min=1.27 node_min=26
 
 has() { command -v "$1" >/dev/null; }
 has_apt() { has apt-get && has dpkg-query; }
@@ -34,19 +30,8 @@ offered_version() {
     return 1
 }
 
-# The lowest suitable version on the PATH, as in cmake/clang.cmake.
-installed_clang() {
-    local version
-    for ((version = clang_min; version < 50; version++)); do
-        ! has "clang++-$version" || { echo "$version"; return; }
-    done
-    version=$(clang++ -dumpversion 2>/dev/null) && [ "${version%%.*}" -ge $clang_min ] && echo "${version%%.*}"
-}
-
-chosen_clang() { installed_clang || offered_version clang clang- '' $clang_min; }
-
-# clang_tool NAME: the path of the program that belongs to that clang.
-clang_tool() { command -v "$1-$(installed_clang)" || command -v "$1"; }
+# clang_tool NAME: the path of one of clang's programs.
+clang_tool() { command -v "$1-$clang" || command -v "$1"; }
 
 # preprocesses TEXT: also searches the prefixes that CMake takes from the environment.
 preprocesses() {
@@ -70,22 +55,19 @@ is_usable() {
         boost) preprocesses "#include <boost/version.hpp>\n#if BOOST_VERSION < 10${boost_minor_min}00\n#error\n#endif" ;;
         jdk)                      is_at_least $jdk_min "${JAVA_HOME:+$JAVA_HOME/bin/}javac" -version ;;
         g++)                      is_at_least $gcc_min g++ -dumpversion ;;
-        cmake)                    is_at_least 3.25 cmake --version ;;
-        python3)                  is_at_least 3.11 python3 --version ;;
-        current-python)           is_at_least $python_current python3 --version ;;
-        clang-CLANG | libclang-*) installed_clang ;;
-        clang-*-CLANG)            is_at_least $clang_min "$(clang_tool "${1%-CLANG}")" --version ;;
-        llvm-CLANG)               clang_tool llvm-symbolizer ;;
-        lld-CLANG)                clang_tool ld.lld ;;
-        libc++*)                  "$(clang_tool clang++)" -stdlib=libc++ -E -x c++ -include version /dev/null ;;
-        python3-clang-CLANG)      python3 -c 'import clang.cindex' ;;
+        cmake)                    is_at_least $cmake_min cmake --version ;;
+        python3)                  is_at_least $python_min python3 --version ;;
+        "clang-$clang" | libclang-*) is_at_least $clang "$(clang_tool clang++)" -dumpversion ;;
+        clang-*)                  is_at_least $clang "$(clang_tool "${1%-*}")" --version ;;
+        llvm-*)                   clang_tool llvm-symbolizer ;;
+        lld-*)                    clang_tool ld.lld ;;
+        python3-clang-*)          python3 -c 'import clang.cindex' ;;
         python3-venv)             python3 -c 'import ensurepip, venv' ;;
         python3-pip)              python3 -c 'import pip' ;;
         python3-matplotlib)       python3 -c 'import matplotlib' ;;
         python3-dev)              has python3-config ;;
         libbenchmark-dev)         has_header benchmark/benchmark.h ;;
         libcli11-dev)             has_header CLI/CLI.hpp ;;
-        libfmt-dev)               has_header fmt/format.h ;;
         libgmock-dev)             has_header gmock/gmock.h ;;
         libgtest-dev)             has_header gtest/gtest.h ;;
         libhiredis-dev)           has_header hiredis/hiredis.h ;;
@@ -114,13 +96,11 @@ is_usable() {
 }
 
 # Toolchains are often installed without apt, and their versions matter.
-is_toolchain() { [[ $1 =~ ^(boost|jdk|g\+\+|cmake|python3|current-python|maven|nodejs|npm|golang-go)$ ]]; }
+is_toolchain() { [[ $1 =~ ^(boost|jdk|g\+\+|cmake|python3|maven|nodejs|npm|golang-go)$ ]]; }
 
 is_present() {
     if is_toolchain "$1" || ! has_apt; then
         is_usable "$1"
-    elif [[ $1 = *CLANG* ]]; then
-        is_installed "${1/CLANG/$(chosen_clang)}"
     else
         is_installed "$1"
     fi
@@ -142,10 +122,11 @@ package_for() {
                        [[ -z ${JAVA_HOME:-} || $JAVA_HOME = /usr/lib/jvm/* ]] && echo "openjdk-$version-jdk-headless" ;;
         g++)       [[ ! $(LC_ALL=C apt-cache depends g++) =~ Depends:\ g\+\+-([0-9]+) || ${BASH_REMATCH[1]} -ge $gcc_min ]] &&
                        is_offered g++ && echo g++ ;;
+        cmake)     offers_at_least cmake $cmake_min ;;
+        python3)   offers_at_least python3 $python_min ;;
         maven)     offers_at_least maven $maven_min ;;
         golang-go) offers_at_least golang-go $go_min ;;
         nodejs)    offers_at_least nodejs $node_min ;;
-        *CLANG*)   version=$(chosen_clang) && package_for "${1/CLANG/$version}" ;;
         *)         is_offered "$1" && echo "$1" ;;
     esac
 }
@@ -159,12 +140,10 @@ describe() {
             maven)          name="Maven $maven_min or later" ;;
             golang-go)      name="Go $go_min or later" ;;
             nodejs)         name="Node.js $node_min or later" ;;
-            g++)            name="g++ $gcc_min or later, as the command g++" ;;
-            cmake)          name='CMake 3.25 or later' ;;
-            python3)        name='Python 3.11 or later' ;;
-            current-python) name="Python $python_current or later, as the command python3" ;;
+            g++)            name="g++ $gcc_min or later, as the command g++ (docs/guides/install.md shows how to get it)" ;;
+            cmake)          name="CMake $cmake_min or later" ;;
+            python3)        name="Python $python_min or later, as the command python3" ;;
             libssl-dev)     name='libssl-dev (OpenSSL 3 or later)' ;;
-            *CLANG*)        name="${name/-CLANG/} $clang_min or later" ;;
         esac
         printf '\n  %s' "$name"
     done
@@ -173,7 +152,7 @@ describe() {
 # Everything builds without these, and the tests that use them are skipped.
 is_optional() {
     [[ $1 =~ ^(ccache|amqp-specs|chromium|doxygen|dpkg-dev|file|libspdlog-dev|libuv1-dev|tcpdump|tinyproxy-bin)$ ||
-        $1 =~ ^(python3-clang|libclang-common)-CLANG ]]
+        $1 =~ ^(python3-clang|libclang-common)- ]]
 }
 
 # report_missing REQUIREMENT...: exits unless all of them are optional.
@@ -221,12 +200,4 @@ need() {
         is_present "$name" || is_usable "$name" || unusable+=("$name")
     done
     report_missing "${unusable[@]}"
-}
-
-# try_to_install REQUIREMENT: as need, but fails instead of exiting.
-try_to_install() {
-    if ! is_usable "$1" && can_install && update_lists && package_for "$1" >/dev/null; then
-        install_offered "$1"
-    fi
-    is_usable "$1"
 }

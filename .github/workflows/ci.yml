@@ -21,7 +21,8 @@ jobs:
       fail-fast: false
       matrix:
         part: >-
-          ${{ fromJSON(github.event_name != 'schedule' && '["short", "rest", "asan", "tsan", "lint"]' || '["check",
+          ${{ fromJSON(github.event_name != 'schedule' && '["quick", "checked", "asan", "tsan", "lint"]' || '["check",
+          "test all", "sanitize asan", "sanitize fuzz", "sanitize tsan",
           "soak properties", "soak brokers", "soak chaos", "soak mutants", "soak builds"]') }}
     steps:
       - run: |

@@ -1,7 +1,7 @@
 // What a shared library of this project shows: everything else in it is hidden.
 #pragma once
 
-#include <cstddef>  // for the macros of the standard library
+#include <sluice/codec/detail/toolchain.hpp>  // also for the macros of the standard library
 
 /// In front of each function that users call and is compiled into the library, and of each class
 /// that has such members. Libraries are compiled with hidden visibility, so that what lacks it can
@@ -15,11 +15,7 @@
 /// In front of functions whose objects have another layout with another standard library. The tag
 /// is part of the symbol, so a program that does not fit the library fails to link, and the error
 /// names the option.
-#if defined(_LIBCPP_VERSION)
-#define SLUICE_DETAIL_ABI_TAG __attribute__((abi_tag("needs_Sluice_built_with_libcxx")))
-#elif !defined(__GLIBCXX__)
-#define SLUICE_DETAIL_ABI_TAG
-#elif defined(_GLIBCXX_DEBUG) && !_GLIBCXX_USE_CXX11_ABI
+#if defined(_GLIBCXX_DEBUG) && !_GLIBCXX_USE_CXX11_ABI
 #define SLUICE_DETAIL_ABI_TAG \
     __attribute__((abi_tag("needs_Sluice_built_with_GLIBCXX_DEBUG_and_GLIBCXX_USE_CXX11_ABI_0")))
 #elif defined(_GLIBCXX_DEBUG)

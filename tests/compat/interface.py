@@ -27,7 +27,7 @@ FUNCTIONS = (Kind.FUNCTION_DECL, Kind.CXX_METHOD, Kind.CONSTRUCTOR, Kind.DESTRUC
 def kind_of(cursor):
     try:
         return cursor.kind
-    except ValueError:  # the bindings lack some C++20 kinds
+    except ValueError:  # the bindings lack some kinds
         return None
 
 
@@ -38,7 +38,9 @@ def is_member(function):
 def parse(include):
     headers = [path for path in sorted(include.rglob('*.hpp')) if path.parent.name != 'detail']
     source = ''.join(f'#include <{path.relative_to(include)}>\n' for path in headers)
-    unit = cindex.Index.create().parse('all.cpp', ['-std=c++20', f'-I{include}'], [('all.cpp', source)])
+    library = Path(run('g++', '-print-libgcc-file-name')).parent
+    options = ['-std=c++23', f'--gcc-install-dir={library}', f'-I{include}']
+    unit = cindex.Index.create().parse('all.cpp', options, [('all.cpp', source)])
     errors = [str(one) for one in unit.diagnostics if one.severity >= cindex.Diagnostic.Error]
     assert not errors, errors
     return [one for one in unit.cursor.get_children() if kind_of(one) == Kind.NAMESPACE and one.spelling == 'sluice']

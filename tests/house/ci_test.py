@@ -10,7 +10,7 @@ from sum_results_test import PASSED, SKIPPED
 
 ROOT = Path(__file__).resolve().parents[2]
 DEV = '''#!/bin/sh
-case $* in test) preset=quick ;; 'test all') preset=release ;; sanitize*) preset=$2 ;; *) preset=none ;; esac
+case $* in test) preset=quick ;; ci*) preset=$2 ;; *) preset=none ;; esac
 mkdir -p build/$preset && echo "<testsuite>$CASES</testsuite>" >build/$preset/junit.xml
 [ "$*" != "$FAILING" ]
 '''
@@ -33,15 +33,15 @@ class Ci(unittest.TestCase):
         self.assertEqual(run_ci(), (0, '4 passed, 0 failed, 0 skipped'))
 
     def test_fails_with_any_step(self):
-        for step in ('test', 'test all', 'sanitize asan', 'sanitize tsan', 'lint'):
+        for step in ('test', 'ci checked', 'ci asan', 'ci tsan', 'lint'):
             self.assertEqual(run_ci(step), (1, '4 passed, 1 failed, 0 skipped'), step)
 
     def test_runs_only_the_named_parts(self):
-        self.assertEqual(run_ci('test', parts=('rest', 'tsan')), (0, '2 passed, 0 failed, 0 skipped'))
+        self.assertEqual(run_ci('test', parts=('checked', 'tsan')), (0, '2 passed, 0 failed, 0 skipped'))
         self.assertEqual(run_ci('lint', parts=('lint',)), (1, '0 passed, 1 failed, 0 skipped'))
 
     def test_refuses_an_unknown_part(self):
-        self.assertEqual(run_ci(parts=('msan',)), (2, ".ci/run: no part 'msan'; choose from: short rest asan tsan lint"))
+        self.assertEqual(run_ci(parts=('msan',)), (2, ".ci/run: no part 'msan'; choose from: quick checked asan tsan lint"))
 
     def test_fails_with_a_skipped_test(self):
         self.assertEqual(run_ci(cases=PASSED + SKIPPED), (1, '4 passed, 0 failed, 4 skipped'))

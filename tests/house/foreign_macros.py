@@ -36,5 +36,5 @@ def program():
 
 
 if __name__ == '__main__':
-    command = [*sys.argv[1:], '-std=c++20', '-fsyntax-only', f'-I{INCLUDE}', '-x', 'c++', '-']
+    command = [*sys.argv[1:], '-std=c++23', '-fsyntax-only', f'-I{INCLUDE}', '-x', 'c++', '-']
     sys.exit(subprocess.run(command, input=program(), text=True, check=False).returncode)

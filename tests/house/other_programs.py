@@ -20,7 +20,6 @@ from processes import Server, node, run  # noqa: E402
 
 SOURCES = Path('tests/house/other_programs')
 OLD_BOOST = Path(os.environ.get('XDG_CACHE_HOME') or Path.home() / '.cache', 'sluice/boost-1.74')
-CLANG = os.environ.get('CLANG', 'clang++')
 LINKAGES = ('static', 'shared')
 WARNINGS = ('-Wall', '-Wextra', '-Wpedantic', '-Wconversion', '-Werror')
 CMAKE, BUILD, COMPILER, SLUICE, TEST = sys.argv[1:]
@@ -49,13 +48,13 @@ class Installed:
         self.libraries = {'static': run(*flags, '--libs', 'sluice-node', 'sluice-audit').split(),
                           'shared': [*run(*flags, '--libs', 'sluice').split(), f'-Wl,-rpath,{packages.parent}']}
 
-    def compile(self, name, options, compiler=COMPILER):
+    def compile(self, name, options):
         print(name, options, flush=True)
-        run(compiler, '-std=c++20', *WARNINGS, *options.split(), *self.cflags, '-c', SOURCES / f'{name}.cpp',
+        run(COMPILER, '-std=c++23', *WARNINGS, *options.split(), *self.cflags, '-c', SOURCES / f'{name}.cpp',
             '-o', 'program.o', timeout=600)
 
-    def link_command(self, linkage, options, compiler=COMPILER):
-        return compiler, 'program.o', *self.libraries[linkage], *options.split(), '-o', linkage
+    def link_command(self, linkage, options):
+        return COMPILER, 'program.o', *self.libraries[linkage], *options.split(), '-o', linkage
 
     def build(self, name, options):
         self.compile(name, options)
@@ -81,17 +80,17 @@ class Installed:
 
     def stops_the_compiler(self, options, header, text):
         print(header, options, flush=True)
-        errors = errors_of(COMPILER, '-std=c++20', *options.split(), *self.cflags, '-E', '-o', os.devnull,
+        errors = errors_of(COMPILER, '-std=c++23', *options.split(), *self.cflags, '-E', '-o', os.devnull,
                            self.prefix / 'include/sluice' / header)
         assert text in re.search('error: .*', errors)[0], errors
 
-    def stops_the_linker(self, options, name, functions=(), compiler=COMPILER):
+    def stops_the_linker(self, options, name, functions=()):
         objects = ('connection::connection', 'node::node', 'parse_url', 'encoded_size_bound', 'value::integer',
                    'operator==', *functions)
         for source, named in (('send_receive', ['container::container']), ('objects', objects)):
-            self.compile(source, options, compiler)
+            self.compile(source, options)
             for linkage in LINKAGES:
-                errors = errors_of(*self.link_command(linkage, options, compiler))
+                errors = errors_of(*self.link_command(linkage, options))
                 for function in named:
                     assert f'{function}[abi:needs_Sluice_built_with{name}]' in errors, errors
 
@@ -117,12 +116,9 @@ def compiler_options(sluice):
     sluice.runs('views', '-fno-exceptions -fno-rtti')
     sluice.works_without_exceptions()
     sluice.runs('no_coroutines', '-DBOOST_ASIO_DISABLE_CO_AWAIT')
-    for header in ('client/lean.hpp', 'engine/connection.hpp', 'node/node.hpp', 'audit/finding.hpp'):
-        sluice.stops_the_compiler('-std=c++17', header, 'Sluice needs C++20')
     for header in ('lean.hpp', 'requester.hpp'):
-        included = run(COMPILER, '-std=c++20', *sluice.cflags, '-M', '-xc++', ROOT / 'include/sluice/client' / header)
+        included = run(COMPILER, '-std=c++23', *sluice.cflags, '-M', '-xc++', ROOT / 'include/sluice/client' / header)
         assert 'sluice/client/sender.hpp' in included and not re.search(r'engine/connection|asio/ip/tcp', included), header
-    run(COMPILER, '-std=c++17', *sluice.cflags, '-fsyntax-only', ROOT / 'tests/house/consumer/main.cpp')
 
 
 def rare_compiler_options(sluice):
@@ -132,18 +128,15 @@ def rare_compiler_options(sluice):
     sluice.stops_the_compiler('-DBOOST_ASIO_DISABLE_CO_AWAIT', 'azure/azure.hpp', 'BOOST_ASIO_DISABLE_CO_AWAIT')
     old_executors = 'BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT'
     sluice.is_logged(f'-D{old_executors} -DONLY_BLOCKING', old_executors, own_log=False)
-    errors = errors_of(COMPILER, '-std=c++20', f'-D{old_executors}', *sluice.cflags, '-fsyntax-only',
+    errors = errors_of(COMPILER, '-std=c++23', f'-D{old_executors}', *sluice.cflags, '-fsyntax-only',
                        SOURCES / 'send_receive.cpp')
     assert old_executors in re.search(' error: .*', errors)[0], errors
     sluice.stops_the_linker('-D_GLIBCXX_USE_CXX11_ABI=0', '_GLIBCXX_USE_CXX11_ABI_0', ['checker::checker'])
     sluice.runs('views', '-D_GLIBCXX_USE_CXX11_ABI=0')
     sluice.works('-O2 -DBOOST_ASIO_NO_TS_EXECUTORS -DBOOST_ASIO_DISABLE_KQUEUE')
-    if not (shutil.which(CLANG) and Path('/usr/include/liburing.h').exists()):
-        skip('clang, libc++-dev and liburing-dev')
+    if not Path('/usr/include/liburing.h').exists():
+        skip('liburing-dev')
     sluice.is_logged('-DBOOST_ASIO_HAS_IO_URING -luring', 'BOOST_ASIO_HAS_IO_URING')
-    # libc++ 16 cannot order arrays, so the default comparison of uuid gives a warning.
-    sluice.stops_the_linker('-stdlib=libc++ -Wno-defaulted-function-deleted', '_libcxx', ['checker::checker'],
-                            compiler=CLANG)
 
 
 def library_without_rtti(sluice):

@@ -26,25 +26,21 @@ def run(command, programs, **variables):
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
 
 
-def chosen(offered, defaults, **programs):
-    return run('package_for boost; package_for clang-CLANG; package_for jdk', {**APT, **programs},
-               OFFERED=offered, DEFAULTS=defaults).stdout.split()
+def chosen(offered, defaults):
+    return run('package_for boost; package_for jdk', APT, OFFERED=offered, DEFAULTS=defaults).stdout.split()
 
 
 class Packages(unittest.TestCase):
-    OFFERED = ('libboost1.74-dev libboost1.88-dev libboost1.81-dev clang-9 clang-14 clang-19 clang-16 clang-tools-15 '
+    OFFERED = ('libboost1.74-dev libboost1.88-dev libboost1.81-dev '
                'openjdk-17-jdk-headless openjdk-27-jdk-headless openjdk-25-jdk-headless')
 
     def test_recent_defaults_are_used(self):
-        defaults = 'libboost1.88-dev clang-19 openjdk-27-jdk-headless'
+        defaults = 'libboost1.88-dev openjdk-27-jdk-headless'
         self.assertEqual(chosen(self.OFFERED, defaults), defaults.split())
 
     def test_old_defaults_give_way_to_the_lowest_suitable_version(self):
-        self.assertEqual(chosen(self.OFFERED, 'libboost1.74-dev clang-14 openjdk-17-jdk-headless'),
-                         ['libboost1.81-dev', 'clang-16', 'openjdk-25-jdk-headless'])
-
-    def test_an_installed_clang_is_kept(self):
-        self.assertIn('clang-19', chosen(self.OFFERED, 'clang-16', **{'clang++-19': ''}))
+        self.assertEqual(chosen(self.OFFERED, 'libboost1.74-dev openjdk-17-jdk-headless'),
+                         ['libboost1.81-dev', 'openjdk-25-jdk-headless'])
 
     def test_nothing_is_installed_if_a_requirement_is_not_offered(self):
         done = run('need make boost', APT, OFFERED='make libboost1.74-dev')
@@ -66,12 +62,6 @@ class Packages(unittest.TestCase):
         for name, status in ('ccache', 0), ('make', 1):
             self.assertEqual(run(f'need {name}', {**APT, 'apt-get': 'exit 100'}, OFFERED=name).returncode, status)
 
-    def test_a_preferred_compiler_that_is_missing_stops_nothing(self):
-        command = 'if try_to_install clang-CLANG; then echo clang; else echo g++; fi'
-        for programs, last in (({}, 'g++'), (APT, 'g++'), ({'clang++-19': ''}, 'clang')):
-            self.assertEqual(run(command, programs).stdout.split()[-1], last)
-        self.assertRegex(run(command, APT, OFFERED=self.OFFERED).stdout, 'apt-get install .* clang-16')
-
     def test_no_package_is_removed(self):
         self.assertIn('--no-remove', run('need make', APT, OFFERED='make').stdout)
 
@@ -79,15 +69,18 @@ class Packages(unittest.TestCase):
         self.assertNotIn('apt-get', run('need chromium', APT, OFFERED='libboost-dev').stdout)
 
     def test_a_compiler_that_is_too_old_after_the_installation_is_named(self):
-        done = run('need g++', {**APT, 'g++': 'echo 11'}, OFFERED='g++')
+        done = run('need g++', {**APT, 'g++': 'echo 15'}, OFFERED='g++')
         self.assertEqual(done.returncode, 1)
-        self.assertIn('g++ 12 or later', done.stdout)
+        self.assertIn('g++ 16 or later', done.stdout)
 
     def test_an_old_toolchain_is_named_and_not_installed_again(self):
         for name, program, old, new, text in (('maven', 'mvn', 'Apache Maven 3.8.7', 'Apache Maven 3.10.3', 'Maven 3.10'),
                                               ('golang-go', 'go', 'go version go1.19.8', 'go version go1.27.5', 'Go 1.27'),
-                                              ('nodejs', 'node', 'v18.20.4', 'v26.1.0', 'Node.js 26')):
-            done = run(f'need {name}', {**APT, program: f'echo {old}'}, OFFERED=name)
+                                              ('nodejs', 'node', 'v18.20.4', 'v26.1.0', 'Node.js 26'),
+                                              ('cmake', 'cmake', 'cmake version 3.25.1', 'cmake version 4.4.0', 'CMake 4.4'),
+                                              ('python3', 'python3', 'Python 3.11.2', 'Python 3.15.0', 'Python 3.15'),
+                                              ('g++', 'g++', '12', '16.2.0', 'g++ 16')):
+            done = run(f'need {name}', {**APT, program: f'echo {old}'}, OFFERED=name, DEFAULTS='g++-12')
             self.assertEqual(done.returncode, 1)
             self.assertIn(f'{text} or later', done.stdout)
             self.assertNotIn('apt-get install', done.stdout)
@@ -100,22 +93,22 @@ class Packages(unittest.TestCase):
         self.assertNotIn('apt-get install', done.stdout)
 
     def test_nothing_is_installed_if_the_offered_compiler_is_too_old(self):
-        done = run('need make g++', APT, OFFERED='make g++', DEFAULTS='g++-11')
+        done = run('need make g++', APT, OFFERED='make g++', DEFAULTS='g++-15')
         self.assertEqual(done.returncode, 1)
-        self.assertIn('g++ 12 or later', done.stdout)
+        self.assertIn('g++ 16 or later', done.stdout)
         self.assertNotIn('apt-get install', done.stdout)
-        self.assertIn('apt-get install', run('need g++', APT, OFFERED='g++', DEFAULTS='g++-12').stdout)
+        self.assertIn('apt-get install', run('need g++', APT, OFFERED='g++', DEFAULTS='g++-16').stdout)
 
     def test_without_apt_everything_missing_is_named_before_the_build(self):
-        done = run('./dev test all', {'cmake': 'echo cmake version 3.22.1', 'ninja': '', 'javac': 'echo javac 11.0.2'})
+        done = run('./dev test all', {'cmake': 'echo cmake version 3.25.1', 'ninja': '', 'javac': 'echo javac 11.0.2'})
         self.assertEqual(done.returncode, 1)
-        for name in ('CMake 3.25', 'g++ 12', 'Boost 1.81', 'JDK, 25', 'librapidcheck-dev', 'Go 1.27', 'Python 3.15'):
+        for name in ('CMake 4.4', 'g++ 16', 'Boost 1.81', 'JDK, 25', 'librapidcheck-dev', 'Go 1.27', 'Python 3.15'):
             self.assertIn(name, done.stdout)
         self.assertNotRegex(done.stdout, 'ninja|build release')
 
     def test_the_demo_needs_nothing_of_the_command_or_the_tests(self):
         output = run('./dev demo', {}).stdout
-        self.assertIn('libfmt-dev', output)
+        self.assertIn('libcli11-dev', output)
         self.assertNotRegex(output, 'pcap|redis|zlib|Python|JDK|clang')
 
     def test_one_broker_needs_no_browser_benchmark_or_other_server(self):

@@ -31,13 +31,6 @@ endif()
 add_test(NAME house.system_packages
     COMMAND Python3::Interpreter -B -m unittest packages_test WORKING_DIRECTORY ${house})
 set_tests_properties(house.system_packages PROPERTIES LABELS house TIMEOUT 60)
-if(TARGET sluice_redis)
-    foreach(version IN ITEMS 12 14)
-        add_test(NAME house.another_compiler.${version} COMMAND Python3::Interpreter -B
-            ${PROJECT_SOURCE_DIR}/tests/matrix/parse.py ${PROJECT_BINARY_DIR} --version ${version})
-        set_tests_properties(house.another_compiler.${version} PROPERTIES LABELS install TIMEOUT 1200 SKIP_RETURN_CODE 77)
-    endforeach()
-endif()
 
 # The specification of the state machines is what the engine's tables say.
 if(TARGET sluice_engine AND SLUICE_TESTS)
@@ -183,13 +176,20 @@ if(layers)
     endif()
 endif()
 
+# Each public header stops an old compiler, library or standard with one error.
+if(TARGET sluice_client AND NOT CMAKE_CROSSCOMPILING AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    add_test(NAME house.old_toolchain COMMAND Python3::Interpreter -B ${house}/toolchain_test.py
+        ${CMAKE_COMMAND} ${CMAKE_CXX_COMPILER})
+    set_tests_properties(house.old_toolchain PROPERTIES LABELS house TIMEOUT 240)
+endif()
+
 # Asking a value for a type that it cannot hold is an error that names the right one.
 if(NOT MSVC)
     set(wrong_type ${PROJECT_BINARY_DIR}/house/wrong_type.cpp)
     file(CONFIGURE OUTPUT ${wrong_type} CONTENT
         "#include <sluice/codec/value.hpp>\nauto* f(sluice::value& v) { return v.get_if<sluice::symbol>(); }\n")
     add_test(NAME house.value_of_a_wrong_type
-        COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -fsyntax-only -I${PROJECT_SOURCE_DIR}/include ${wrong_type})
+        COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -fsyntax-only -I${PROJECT_SOURCE_DIR}/include ${wrong_type})
     set_tests_properties(house.value_of_a_wrong_type PROPERTIES LABELS house TIMEOUT 120
         PASS_REGULAR_EXPRESSION "symbol_string .for a symbol." FAIL_REGULAR_EXPRESSION "exactly once")
 endif()
@@ -202,7 +202,7 @@ if(TARGET sluice_client AND NOT MSVC)
 auto f(sluice::client::connection const& c) { return c.consume("q", [](sluice::message const&) {}); }
 ]])
     add_test(NAME house.handler_of_a_wrong_type COMMAND_EXPAND_LISTS
-        COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -fsyntax-only
+        COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -fsyntax-only
             "-I$<JOIN:$<TARGET_PROPERTY:sluice_client,INCLUDE_DIRECTORIES>,;-I>" ${wrong_handler})
     set_tests_properties(house.handler_of_a_wrong_type PROPERTIES LABELS install TIMEOUT 120
         PASS_REGULAR_EXPRESSION "takes a client::delivery const&" FAIL_REGULAR_EXPRESSION "invoke_result")
@@ -216,9 +216,9 @@ if(TARGET sluice_client AND NOT MSVC)
 endif()
 
 # Clang warns of a pointer into a temporary message, and not of a copy.
-find_program(SLUICE_CLANG_FOR_WARNINGS NAMES clang++-16 clang++)
-mark_as_advanced(SLUICE_CLANG_FOR_WARNINGS)
-if(SLUICE_CLANG_FOR_WARNINGS)
+include(SluiceClang)
+sluice_find_clang(clang_for_warnings)
+if(clang_for_warnings)
     set(dangling ${PROJECT_BINARY_DIR}/house/dangling.cpp)
     file(CONFIGURE OUTPUT ${dangling} CONTENT [[
 #include <sluice/codec/message.hpp>
@@ -233,7 +233,7 @@ void f()
     std::string const text{*m().body_value()->text()};
 }
 ]])
-    add_test(NAME house.pointer_into_a_temporary COMMAND ${SLUICE_CLANG_FOR_WARNINGS} -std=c++20 -fsyntax-only
+    add_test(NAME house.pointer_into_a_temporary COMMAND ${clang_for_warnings} -std=c++23 -fsyntax-only
         -Xclang -verify -I${PROJECT_SOURCE_DIR}/include ${dangling})
     set_tests_properties(house.pointer_into_a_temporary PROPERTIES LABELS install TIMEOUT 120)
 else()
@@ -243,7 +243,7 @@ endif()
 # The command does not compile with another Boost than the library's.
 if(TARGET sluice_tools AND NOT MSVC)
     add_test(NAME house.command_with_another_boost COMMAND_EXPAND_LISTS
-        COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -fsyntax-only
+        COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -fsyntax-only
             "-I$<JOIN:$<TARGET_PROPERTY:sluice_tools,INCLUDE_DIRECTORIES>,;-I>"
             -DBOOST_VERSION_HPP -DBOOST_VERSION=199900 [[-DBOOST_LIB_VERSION="1_999"]]
             ${PROJECT_SOURCE_DIR}/include/sluice/net/error.hpp)

@@ -35,7 +35,6 @@ LIBRARIES = {
     'boost/': ['net'],
     'openssl/': ['net'],
     'hiredis/': ['redis'],
-    'fmt/': ['tools'],
     'CLI/': ['tools'],
 }
 # The folders of src/client/. A file may include its own folder and those to the right of it.
@@ -54,14 +53,14 @@ DRIVER_PARTS = {
 MESSAGE_PATH = ('command', 'command_loop', 'session_handlers')
 # Private headers that the layers above their own may include.
 SHARED_INTERNALS = {'sluice/client/detail/credit_renewal.hpp', 'sluice/client/detail/prefetch_size.hpp',
-                    'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/cxx20.hpp', 'sluice/codec/detail/wire.hpp',
-                    'sluice/net/detail/thread.hpp', 'sluice/client/detail/build_check.hpp'}
+                    'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/toolchain.hpp', 'sluice/codec/detail/wire.hpp',
+                    'sluice/net/detail/thread.hpp', 'sluice/client/detail/build_check.hpp', 'sluice/codec/detail/formatter.hpp'}
 # The layers that know no socket, thread, lock, clock, randomness, stream or log.
 PURE = ('codec', 'engine', 'audit')
 # The standard headers that they may use: the others bring in one of these things.
 PURE_HEADERS = set('''
     algorithm array bit cassert cctype charconv chrono climits cmath compare concepts coroutine cstddef cstdint cstdlib
-    cstring deque exception functional initializer_list iosfwd iterator limits list map memory memory_resource new
+    cstring deque exception expected format functional initializer_list iosfwd iterator limits list map memory memory_resource new
     numbers numeric optional queue ranges set source_location span stack stdexcept string string_view system_error tuple
     type_traits typeindex typeinfo unordered_map unordered_set utility variant vector version
 '''.split())

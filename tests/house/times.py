@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 BUILD = Path('build')
-PRESETS = ('quick', 'release', 'asan', 'tsan')
+PRESETS = ('quick', 'checked', 'asan', 'tsan')
 
 
 def lines(path: Path) -> list[list[str]]:

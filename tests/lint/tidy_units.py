@@ -45,6 +45,8 @@ class ClangTidy:
         words = shlex.split(' '.join(entry['command'] for entry in commands).replace('-isystem ', '-isystem'))
         # Headers have no compile command, so every file gets the definitions and include paths of all targets.
         self.flags = list(dict.fromkeys(word for word in words if word.startswith(('-I', '-D', '-isystem'))))
+        libgcc = subprocess.check_output(['g++', '-print-libgcc-file-name'], text=True)
+        self.library = f'--gcc-install-dir={Path(libgcc).parent}'
         self.include_folders = [Path(flag[2:]) for flag in self.flags if flag.startswith('-I')]
         self.settings = text_of(Path('.clang-tidy')) + text_of(Path(__file__))
         self.macros = sorted(flag[2:] for flag in self.flags if flag.startswith('-D'))
@@ -88,7 +90,7 @@ class ClangTidy:
         with tempfile.NamedTemporaryFile('w', dir=self.build, suffix='.cpp') as unit:
             unit.write(self.unit(files))
             unit.flush()
-            done = subprocess.run([*command, unit.name, '--', '-std=c++2b', '-w', *self.flags],
+            done = subprocess.run([*command, unit.name, '--', '-std=c++23', '-w', self.library, *self.flags],
                                   capture_output=True, text=True)
         found = [(os.path.normpath(name), check) for name, check in FINDING.findall(done.stdout)]
         broken = {name for name, check in found if check == 'clang-diagnostic-error'}

@@ -1,5 +1,5 @@
 # What a user of the installed library writes; built by the tests install_consumer and packages.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(consumer LANGUAGES CXX)
 
 set(VERSION 2 CACHE STRING "of the library")

@@ -1,6 +1,6 @@
 # What a user writes who builds the library as a part of his own project; built by the test
 # subdirectory_consumer, with one layer, since that is compiled again.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(subdirectory_consumer LANGUAGES CXX)
 
 include(FetchContent)
