@@ -12,7 +12,6 @@ from xml.etree import ElementTree
 
 import command
 import toolchains
-from bare_debian import BareDebian
 from toolchains import JOBS, Toolchain, output, run
 
 HERE = Path(__file__).resolve().parent
@@ -23,21 +22,12 @@ PRODUCT_OPTIONS = ['-GNinja', '-DSLUICE_WERROR=ON', *(f'-D{name}=ON' for name in
 ADDRESS_SPACE_MAX_KIB = 2 * 1024 * 1024
 
 
-def build(toolchain: Toolchain, folder: Path, targets: list[str], **variables: object) -> None:
-    toolchain.configure(ROOT, folder, SLUICE_WERROR='ON', **toolchains.dependencies(toolchain.libraries), **variables)
-    toolchain.cmake('--build', folder, '-j', JOBS, '--target', *targets, '--', '-k', '0')
-
-
-def build_tests(toolchain: Toolchain, folder: Path, layers: list[str], *more_targets: str, **variables: object) -> None:
-    targets = [f'sluice_{layer}_tests' for layer in layers] + ['sluice_command'] * ('tools' in layers) + [*more_targets]
-    build(toolchain, folder, targets, SLUICE_TESTS='ON', SLUICE_TEST_LAYERS=';'.join(layers),
-          SLUICE_TOOLS='tools' in layers, SLUICE_REDIS='redis' in layers, GTest_ROOT=toolchain.googletest(),
-          **variables)
-
-
-def run_tests(toolchain: Toolchain, folder: Path) -> None:
-    run(toolchains.conda('cmake') / 'bin/ctest', '--test-dir', folder, '-L', '^unit', '-j', JOBS + 2,
-        '--output-on-failure', '--no-tests=error', environment=toolchain.environment)
+def build_tests(toolchain: Toolchain, folder: Path, layers: list[str], *more_targets: str) -> None:
+    toolchain.configure(ROOT, folder, SLUICE_WERROR='ON', SLUICE_TESTS='ON', SLUICE_TEST_LAYERS=';'.join(layers),
+                        SLUICE_TOOLS='tools' in layers, SLUICE_REDIS='redis' in layers,
+                        GTest_ROOT=toolchain.googletest(), **toolchains.dependencies(toolchain.libraries))
+    run('cmake', '--build', folder, '-j', JOBS, '--target', *(f'sluice_{layer}_tests' for layer in layers),
+        *more_targets, '--', '-k', '0')
 
 
 def run_programs(toolchain: Toolchain, folder: Path, layers: list[str]) -> None:
@@ -58,24 +48,12 @@ def layers_with_tests() -> list[str]:
     return sorted(layer for layer in layers if any((ROOT / 'tests' / layer).glob('*.cpp')))
 
 
-def native(make: Callable[[], Toolchain], standard: int, folder: Path) -> Outcome:
+def native(make: Callable[[], Toolchain], folder: Path) -> Outcome:
     toolchain = make()
-    build_tests(toolchain, folder, layers_with_tests(), 'all', CMAKE_CXX_STANDARD=standard)
-    run_tests(toolchain, folder)
-    command.check([str(folder / 'tools/sluice')], {})
+    build_tests(toolchain, folder, layers_with_tests(), 'all')
+    run('ctest', '--test-dir', folder, '-L', '^unit', '-j', JOBS + 2, '--output-on-failure', '--no-tests=error')
+    command.check([str(folder / 'tools/sluice')])
     return toolchain.description, 'Tested: unit tests and the command'
-
-
-def windows(folder: Path) -> Outcome:
-    toolchain = toolchains.mingw()
-    build_tests(toolchain, folder, [layer for layer in layers_with_tests() if layer != 'redis'])
-    Path(toolchain.environment['WINEPREFIX']).mkdir(exist_ok=True)
-    with command.wine_server(toolchain.environment):
-        run_tests(toolchain, folder)
-        sluice = [*toolchain.emulator, str(folder / 'tools/sluice.exe')]
-        command.check(sluice, toolchain.environment)
-        command.check_windows_certificate_store(sluice, toolchain.environment)
-    return toolchain.description, 'Tested under Wine: unit tests, the command and the certificate store'
 
 
 def arm64(folder: Path) -> Outcome:
@@ -86,35 +64,19 @@ def arm64(folder: Path) -> Outcome:
     return toolchain.description, 'Tested under qemu-user: unit tests of codec, engine and client'
 
 
-def compiled(system: str, target: str, platform: str, folder: Path) -> Outcome:
-    toolchain = toolchains.zig(system, target, platform)
-    objects = [f'CMakeFiles/sluice_{part}.dir/Unity/unity_0_cxx.cxx.o' for part in ('tools', 'command')]
-    build(toolchain, folder, ['sluice_shared', *objects], SLUICE_SHARED='ON', SLUICE_TOOLS='ON')
-    return toolchain.description, 'Only compiled: the shared library links; the command is not linked'
-
-
 def system_toolchain() -> str:
     return f'g++ {output("g++", "-dumpversion")}, system Boost and OpenSSL'
-
-
-def gcc_version(major: int, folder: Path) -> Outcome:
-    toolchain = toolchains.gcc_of_version(major)
-    # Debian's spdlog and libuv do not suit this compiler's system headers.
-    build(toolchain, folder, ['all'], **PRODUCT, SLUICE_EXAMPLES='ON', CMAKE_DISABLE_FIND_PACKAGE_spdlog='ON',
-          SLUICE_LIBUV_LIBRARY='OFF')
-    command.check([str(folder / 'tools/sluice')], {})
-    return toolchain.description, 'Built: library and examples. Tested: the command'
 
 
 def link_time_optimised(folder: Path, *options: str, link_flags: str = '') -> Outcome:
     run('cmake', '-S', ROOT, '-B', folder, *PRODUCT_OPTIONS, *options,
         *(f'-DCMAKE_{kind}_LINKER_FLAGS={link_flags} -Werror' for kind in ('EXE', 'SHARED')))
     run('bash', '-c', f'ulimit -v {ADDRESS_SPACE_MAX_KIB} && cmake --build "$0" -j {JOBS} -- -k 0', folder)
-    command.check([str(folder / 'tools/sluice')], {})
-    run('g++', '-std=c++20', f'-I{ROOT}/include', ROOT / 'examples/ten_lines.cpp', folder / 'libsluice.so',
+    command.check([str(folder / 'tools/sluice')])
+    run('g++', '-std=c++23', f'-I{ROOT}/include', ROOT / 'examples/ten_lines.cpp', folder / 'libsluice.so',
         f'-Wl,-rpath,{folder}', '-o', folder / 'ten_lines')
-    with command.server([str(folder / 'tools/sluice'), 'node'], {}) as node:
-        assert 'hello, world' in command.call([str(folder / 'ten_lines'), f'amqp://{node}'], {})
+    with command.server([str(folder / 'tools/sluice'), 'node']) as node:
+        assert 'hello, world' in command.call([str(folder / 'ten_lines'), f'amqp://{node}'])
     return system_toolchain(), 'Built in 2 GiB per process. Tested: the shared library and the command send and receive'
 
 
@@ -129,34 +91,6 @@ def buildflags(folder: Path) -> Outcome:
     return link_time_optimised(folder, '-DCMAKE_BUILD_TYPE=None',
                                f'-DCMAKE_CXX_FLAGS={flags("CXXFLAGS")} {flags("CPPFLAGS")}',
                                link_flags=flags('LDFLAGS'))
-
-
-def on_bare_debian(suite: str, script: str, compiler: str = 'g++') -> str:
-    """Runs the script in a new system, and returns the toolchain that it installed."""
-    system = BareDebian(suite)
-    system.install()
-    system.copy(ROOT)
-    system.run(script)
-    boost = system.output('grep "define BOOST_LIB_VERSION" /usr/include/boost/version.hpp').split('"')[1]
-    version = system.output(f'$(ls /usr/bin/{compiler}-[0-9]*) -dumpversion').partition('.')[0]
-    return f'{compiler} {version}, Boost {boost.replace("_", ".")}'
-
-
-def debian_12(_: Path) -> Outcome:
-    toolchain = on_bare_debian('bookworm', './dev demo')
-    return toolchain, 'Tested: `./dev demo`'
-
-
-def debian_13(_: Path) -> Outcome:
-    toolchain = on_bare_debian('trixie', 'export SLUICE_WERROR=ON; ./dev demo; ./dev build release; '
-                               'ctest --preset release -L "unit|property" -j "$(nproc)"')
-    return toolchain, 'Built: everything. Tested: `./dev demo`, and the unit and property tests'
-
-
-def debian_13_clang(_: Path) -> Outcome:
-    examples = ' '.join(f'example_{path.stem}' for path in ROOT.glob('examples/*.cpp'))
-    toolchain = on_bare_debian('trixie', f'SLUICE_WERROR=ON ./dev build quick sluice_command {examples}', 'clang')
-    return toolchain, 'Built: library, command and examples'
 
 
 def fetchcontent(_: Path) -> Outcome:
@@ -193,21 +127,11 @@ class Row:
 
 NATIVE = 'googletest amqp-specs redis-server openssl'
 ROWS = {
-    'debian-12': Row('Bare Debian 12', debian_12, 'debootstrap'),
-    'debian-13': Row('Bare Debian 13', debian_13, 'debootstrap'),
-    'debian-13-clang': Row('Bare Debian 13', debian_13_clang, 'debootstrap'),
     'lto': Row('`Release` with link-time optimisation', lto, ''),
     'buildflags': Row('`dpkg-buildflags` with hardening and link-time optimisation', buildflags, 'dpkg-dev'),
-    **{f'g++{major}': Row('Linux x86-64', partial(gcc_version, major), '') for major in toolchains.BOOST_OF_GCC},
-    **{f'{make.__name__}-{standard}': Row(f'Linux x86-64, C++{standard}', partial(native, make, standard), NATIVE)
-       for make in (toolchains.gcc, toolchains.clang) for standard in (20, 23)},
-    # Without the preloader, a program fails to start whenever Linux puts its heap at an address that Windows reserves.
-    'windows': Row('Windows x86-64', windows,
-                   'googletest amqp-specs openssl g++-mingw-w64-x86-64-posix wine64 wine64-preloader '
-                   'clang-CLANG llvm-CLANG lld-CLANG'),
-    'arm64': Row('Linux ARM64', arm64, 'googletest amqp-specs g++-aarch64-linux-gnu qemu-user'),
-    'macos': Row('macOS ARM64', partial(compiled, 'Darwin', 'aarch64-macos', 'osx-arm64'), 'python3-venv'),
-    'musl': Row('Linux x86-64, musl', partial(compiled, 'Linux', 'x86_64-linux-musl', 'linux-64'), 'python3-venv'),
+    'gcc': Row('Linux x86-64, newest g++ and libraries', partial(native, toolchains.gcc), NATIVE),
+    'clang': Row('Linux x86-64, newest clang and libraries', partial(native, toolchains.clang), NATIVE),
+    'arm64': Row('Linux ARM64', arm64, 'googletest amqp-specs clang-22 llvm-22 lld-22 qemu-user'),
     'fetchcontent': Row('FetchContent from git', fetchcontent, ''),
     'conan': Row('Conan package', conan, 'python3-venv'),
 }

@@ -18,14 +18,9 @@ TABLE = re.compile(r'^\| Row \| Target \|.*\n(\|.*\n)+', re.M)
 
 def page_with(results: dict[str, dict[str, str]]) -> str:
     lines = ['| Row | Target | Toolchain | Result |', '|---|---|---|---|']
-    groups: dict[tuple[str, str], list[str]] = {}
-    for name in ROWS:
-        result = results.get(name, {})
-        groups.setdefault((result.get('toolchain', ''), result.get('result', 'Not tried')), []).append(name)
-    for (toolchain, outcome), names in groups.items():
-        rows = ', '.join(f'`{name}`' for name in names)
-        targets = '; '.join(dict.fromkeys(ROWS[name].title for name in names))
-        lines.append(f'| {rows} | {targets} | {toolchain} | {outcome} |')
+    for name, row in ROWS.items():
+        result = results.get(name, {'toolchain': '', 'result': 'Not yet run'})
+        lines.append(f'| `{name}` | {row.title} | {result["toolchain"]} | {result["result"]} |')
     text, tables = TABLE.subn('\n'.join(lines) + '\n', PAGE.read_text())
     if tables != 1:
         sys.exit(f'matrix: {PAGE} must have one table of rows')

@@ -1,5 +1,5 @@
 # A user's project that clones Sluice. The matrix copies it, with round_trip.cpp, out of the checkout.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(consumer LANGUAGES CXX)
 
 include(FetchContent)
