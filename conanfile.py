@@ -7,11 +7,14 @@ from conan.errors import ConanException, ConanInvalidConfiguration
 from conan.tools.build import check_min_cppstd
 from conan.tools.cmake import CMake, CMakeDeps, CMakeToolchain, cmake_layout
 from conan.tools.files import copy, load
+from conan.tools.scm import Version
+
+COMPILER_VERSION_MIN = {'gcc': 16, 'clang': 22}
 
 
 class Sluice(ConanFile):
     name = 'sluice'
-    description = 'AMQP 1.0 for C++20: client, embedded broker and protocol engine'
+    description = 'AMQP 1.0 for C++23: client, embedded broker and protocol engine'
     license = 'Apache-2.0'
     package_type = 'library'
     settings = 'os', 'arch', 'compiler', 'build_type'
@@ -32,7 +35,15 @@ class Sluice(ConanFile):
         self.requires('openssl/[>=3 <5]', transitive_headers=True, transitive_libs=True)
 
     def validate(self) -> None:
-        check_min_cppstd(self, 20)
+        compiler = self.settings.compiler  # type: ignore[attr-defined]
+        version_min = COMPILER_VERSION_MIN.get(str(compiler))
+        if version_min is None or Version(compiler.version) < version_min:
+            raise ConanInvalidConfiguration(
+                f'Sluice needs g++ 16 or clang 22, or later, but the profile has {compiler} {compiler.version}')
+        # Conan's settings lack the version of the library, so CMake checks that.
+        if compiler.libcxx not in ('libstdc++', 'libstdc++11'):
+            raise ConanInvalidConfiguration(f'Sluice needs libstdc++ 16 or later, not {compiler.libcxx}')
+        check_min_cppstd(self, 23)
         if self.settings.os == 'Windows' and self.options.shared:  # type: ignore[attr-defined]
             raise ConanInvalidConfiguration('Sluice is a static library on Windows')
 

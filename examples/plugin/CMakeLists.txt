@@ -1,5 +1,5 @@
 # A plugin that contains Sluice, for a program in C or C++17. Build it against the installed package.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(metrics LANGUAGES CXX)
 
 set(SLUICE_USE_SHARED OFF)

@@ -1,4 +1,4 @@
-// The plugin's only C++20 file. One thread connects and sends, so callers never wait for the
+// The plugin's only C++23 file. One thread connects and sends, so callers never wait for the
 // broker.
 #include "metrics.h"
 
