@@ -312,6 +312,8 @@ if(SLUICE_PROPTESTS AND layers)
     if(sources)
         sluice_need(GTest SLUICE_PROPTESTS libgtest-dev)
         sluice_need(rapidcheck SLUICE_PROPTESTS librapidcheck-dev)
+        # Its headers use std::aligned_storage, which C++23 deprecates. Clang reports that in our code.
+        target_compile_options(rapidcheck INTERFACE $<$<CXX_COMPILER_ID:Clang>:-Wno-deprecated-declarations>)
         include(GoogleTest)
         sluice_add_program(sluice_proptests NAME sluice_proptests FOLDER proptests
             SOURCES ${sources} ${heap_counter}

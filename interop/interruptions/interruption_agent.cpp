@@ -229,8 +229,7 @@ void run_on_message(program& p, client::container& container)
         d.try_accept();
     });
     p.report("ready");
-    finish(
-        p, c, [&] { from.stop(); }, [&] { throw_if(from.error()); });
+    finish(p, c, [&] { from.stop(); }, [&] { throw_if(from.error()); });
 }
 
 void run_consume(program& p, client::container& container)
@@ -239,8 +238,7 @@ void run_consume(program& p, client::container& container)
     auto const handler = [&p](client::delivery const& d) { handle(p, number_of(d.message())); };
     auto const consumer = c.consume(address_of(p), handler, {.keep_failed = true});
     p.report("ready");
-    finish(
-        p, c, [&] { consumer.stop(); }, [&] { throw_if(consumer.error()); });
+    finish(p, c, [&] { consumer.stop(); }, [&] { throw_if(consumer.error()); });
 }
 
 void run_responder(program& p, client::container& container)
@@ -252,8 +250,7 @@ void run_responder(program& p, client::container& container)
     };
     auto const serving = client::responder::open(c.default_session(), address_of(p), serve);
     p.report("ready");
-    finish(
-        p, c, [&] { serving.stop(); }, [&] { throw_if(c.error()); });
+    finish(p, c, [&] { serving.stop(); }, [&] { throw_if(c.error()); });
 }
 
 // ---- transactions and the dispatcher

@@ -206,8 +206,7 @@ TEST_F(RabbitMq4Consumer, LeavesAQuorumQueueInOrderWhenItStops)
     down = false;
     down.notify_all();
     stopped.get();
-    auto const second = connection.consume(
-        address, [&](delivery const& d) { record(d); }, options);
+    auto const second = connection.consume(address, [&](delivery const& d) { record(d); }, options);
     EXPECT_TRUE(handles(40));
     second.stop();
     EXPECT_TRUE(std::ranges::is_sorted(handled)) << testing::PrintToString(handled);

@@ -24,8 +24,8 @@ using rabbitmq::queue_address;
 class forwarder {
 public:
     explicit forwarder(std::string const& url)
-        : connection_{container_.connect(
-            url, {.reconnect = client::reconnect_options{.initial_delay = 20ms, .max_delay = 1s}})}
+        : connection_{container_.connect(url, {.reconnect = client::reconnect_options{
+                                                   .initial_delay = 20ms, .max_delay = 1s}})}
     {
     }
     forwarder(forwarder const&) = delete;

@@ -58,9 +58,8 @@ TEST_F(RabbitMqNode, FiveSecondTokensKeepAConnectionOpenAcrossAReconnect)
     auto options = recovering();
     options.token = [] { return jwt(5s); };
     fragile = container.connect("amqp://" + host_at(proxy.port()), options);
-    rabbitmq::token_renewal const renewal{fragile, [] {
-                                              return rabbitmq::access_token{jwt(5s), 5s};
-                                          }};
+    rabbitmq::token_renewal const renewal{fragile,
+                                          [] { return rabbitmq::access_token{jwt(5s), 5s}; }};
     auto const to = fragile.open_sender(address);
     auto const from = fragile.open_receiver(address);
     int sent = 0;

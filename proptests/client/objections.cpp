@@ -176,8 +176,7 @@ public:
         giver_.async_send(text, asio::detached);
         return wait(1s, [&] { return received.contains(text); });
     }
-    bool wait(
-        milliseconds most, std::function<bool()> const& done = [] { return false; })
+    bool wait(milliseconds most, std::function<bool()> const& done = [] { return false; })
     {
         for (auto const end = time_.elapsed() + most; !done() && time_.elapsed() < end;) {
             time_.advance(20ms);

@@ -47,10 +47,9 @@ TEST(OverlappingCalls, KeepTheirPromisesWhateverHappensDuringAWait)
     shares hits;
     for (std::uint64_t i = 0; i < std::max<std::uint64_t>(seeds.count * 2 / 5, 1); ++i) {
         auto const seed = static_cast<unsigned>(seeds.first + i);
-        auto const failure = smallest_failure(overlap::generator{seed, true}.next_with_wait(), seed,
-                                              counts, hashes, [&](overlap::record const& r) {
-                                                  overlap::wait_counter{r, hits}.run();
-                                              });
+        auto const failure = smallest_failure(
+            overlap::generator{seed, true}.next_with_wait(), seed, counts, hashes,
+            [&](overlap::record const& r) { overlap::wait_counter{r, hits}.run(); });
         ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
     }
     if (seeds.count >= 10'000)  // A shorter run is likely to miss a situation that is this rare.

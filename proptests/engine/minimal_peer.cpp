@@ -452,52 +452,61 @@ using enum part;
 constexpr auto actions = std::to_array<action>({
     {line, 8, "exchange frames until nothing moves", [](target t) { t.it.come_to_rest(); }},
     {line, 12, "the engine writes", [](target t) { t.it.write(t.c.number("room", 512, 711)); }},
-    {line, 12, "the engine reads",
-     [](target t) {
-         t.repeat([&] { t.it.read_one(); });
-     }},
-    {line, 12, "the peer reads",
-     [](target t) {
-         t.repeat([&] { t.it.peer.read_one(); });
-     }},
+    {line, 12, "the engine reads", [](target t) { t.repeat([&] { t.it.read_one(); }); }},
+    {line, 12, "the peer reads", [](target t) { t.repeat([&] { t.it.peer.read_one(); }); }},
     {line, 1, "request a session flow", [](target t) { t.it.request_flow(t.c.flag("echo")); }},
     {line, 1, "the peer asks for an echo", [](target t) { t.it.peer.ask_for_session_state(); }},
     {line, 2, "the peer asks for a link's echo",
      [](target t) { t.it.peer.ask_for_link_state(t.c.number("handle", 0, link_count - 1)); }},
 
     {sending, 10, "send",
-     [](target t) { auto const size = choices::shown("bytes", t.c.one_in(3) ? t.c.below(2'000) : 1U);
- t.sender().send(size, t.c.flag("presettled", 4)); }},
-    {sending, 2, "send a streamed body", [](target t) { t.sender().stream(t.c.number("bytes", 1, 1'500)); }},
-    {sending, 4, "feed the streamed bodies", [](target t) { t.sender().feed(t.c.number("bytes", 1, 900)); }},
-    {sending, 3, "cancel a send", [](target t) { t.sender().cancel(t.c.one_in(2) ? t.which() : 0); }},
-    {sending, 1, "set available", [](target t) { t.sender().set_available(t.c.number("available", 0, 2)); }},
+     [](target t) {
+         auto const size = choices::shown("bytes", t.c.one_in(3) ? t.c.below(2'000) : 1U);
+         t.sender().send(size, t.c.flag("presettled", 4));
+     }},
+    {sending, 2, "send a streamed body",
+     [](target t) { t.sender().stream(t.c.number("bytes", 1, 1'500)); }},
+    {sending, 4, "feed the streamed bodies",
+     [](target t) { t.sender().feed(t.c.number("bytes", 1, 900)); }},
+    {sending, 3, "cancel a send",
+     [](target t) { t.sender().cancel(t.c.one_in(2) ? t.which() : 0); }},
+    {sending, 1, "set available",
+     [](target t) { t.sender().set_available(t.c.number("available", 0, 2)); }},
     {sending, 3, "confirm a drain", [](target t) { t.sender().confirm_drain(); }},
     {sending, 6, "the peer sets credit",
      [](target t) { t.it.peer.grant(t.link, t.up_to("credit", 6), false); }},
-    {sending, 4, "the peer drains", [](target t) { t.it.peer.grant(t.link, t.c.number("credit", 0, 6), true); }},
+    {sending, 4, "the peer drains",
+     [](target t) { t.it.peer.grant(t.link, t.c.number("credit", 0, 6), true); }},
     {sending, 4, "the peer sets its window", set_peer_window},
 
     {receiving, 8, "the peer gets messages", offer_messages},
     {receiving, 10, "the peer sends or ends a drain",
-     [](target t) {
-         t.repeat([&] { t.it.peer.act_on(t.incoming()); });
-     }},
+     [](target t) { t.repeat([&] { t.it.peer.act_on(t.incoming()); }); }},
     {receiving, 2, "set credit", set_credit},
-    {receiving, 3, "add credit", [](target t) { t.receiver().add_credit(t.c.number("credit", 1, 6)); }},
+    {receiving, 3, "add credit",
+     [](target t) { t.receiver().add_credit(t.c.number("credit", 1, 6)); }},
     {receiving, 3, "set a credit window", set_credit_window},
     {receiving, 3, "drain", [](target t) { t.receiver().drain(); }},
     {receiving, 1, "stop a drain", [](target t) { t.receiver().stop_drain(); }},
     {receiving, 8, "settle", [](target t) { t.receiver().settle(t.which()); }},
     {receiving, 2, "exclude from the window", [](target t) { t.receiver().exclude(t.which()); }},
-    {receiving, 6, "read a body", [](target t) { auto const which = t.which();
- t.receiver().read(which, t.c.number("bytes", 1, 400)); }},
+    {receiving, 6, "read a body",
+     [](target t) {
+         auto const which = t.which();
+         t.receiver().read(which, t.c.number("bytes", 1, 400));
+     }},
     {receiving, 1, "request a link flow",
      [](target t) { t.receiver().request_flow(t.c.flag("echo")); }},
-    {receiving, 1, "reserve room", [](target t) { t.receiver().reserve(t.c.one_of("messages", {0U, 0U, 0U, 0U, 1U, 2U, 3U, 4U})); }},
+    {receiving, 1, "reserve room",
+     [](target t) {
+         t.receiver().reserve(t.c.one_of("messages", {0U, 0U, 0U, 0U, 1U, 2U, 3U, 4U}));
+     }},
     {receiving, 2, "detach the second receiver", detach_second_receiver},
     {receiving, 2, "time passes",
-     [](target t) { t.it.now += engine::time_point{choices::shown("ms", t.c.one_in(4) ? 1'100 : t.c.below(20))}; }},
+     [](target t) {
+         t.it.now +=
+             engine::time_point{choices::shown("ms", t.c.one_in(4) ? 1'100 : t.c.below(20))};
+     }},
 });
 
 void take_step(rig& it, action const& what, std::uint64_t digits)

@@ -93,14 +93,8 @@ private:
         take_one_step(
             text("step ", number_),
             {
-                {"send", 20, has_room || waiting(*h.book, true) == 0,
-                 [&] {
-                     make({{&h, true}});
-                 }},
-                {"receive", 24, waiting(*h.book, false) < 3,
-                 [&] {
-                     make({{&h, false}});
-                 }},
+                {"send", 20, has_room || waiting(*h.book, true) == 0, [&] { make({{&h, true}}); }},
+                {"receive", 24, waiting(*h.book, false) < 3, [&] { make({{&h, false}}); }},
                 {"select", 8, has_room,
                  [&] {
                      make({{&h, chance(named("sends first"), 50)},
@@ -109,9 +103,7 @@ private:
                 {"settle", 24, !holdings_.empty(), [&] { settle(); }},
                 {"cancel", 3, !calls_.empty(), [&] { cancel(); }},
                 {"time passes", 8, h.book->count(stage::held) + h.book->count(stage::delayed) > 0,
-                 [&] {
-                     sleep(pick(named("for"), {1'200ms, 3'500ms}));
-                 }},
+                 [&] { sleep(pick(named("for"), {1'200ms, 3'500ms})); }},
                 {"cut", 4, true, [&] { cut(handles_[index % 2]); }},
                 {"stop", 2, true, [&] { stop(h); }},
                 {"close", 3, number_ > 25,

@@ -400,9 +400,8 @@ void pause_after_returns()
 {
     situation s;
     auto const result = pick("the handler", {"modifies", "modifies", "releases"});
-    auto& consumer = s.start([&](job const& j) {
-        return planned_try{j.tries < 6 ? result : "returns", 200ms};
-    });
+    auto& consumer =
+        s.start([&](job const& j) { return planned_try{j.tries < 6 ? result : "returns", 200ms}; });
     s.store(1);
     while (s.queue.jobs[0].tries < 6) sleep(100ms);
     consumer.pause();

@@ -86,12 +86,12 @@ public:
         serving_ =
             takes_function_
                 ? client::responder::open(
-                    session_, "service", [this](message const& m) { return compute(m); }, options)
+                      session_, "service", [this](message const& m) { return compute(m); }, options)
                 : client::responder::open(
-                    session_, "service",
-                    client::responder::handler{
-                        [this](client::incoming_request const& asked) { handle(asked); }},
-                    options);
+                      session_, "service",
+                      client::responder::handler{
+                          [this](client::incoming_request const& asked) { handle(asked); }},
+                      options);
         come_to_rest();
     }
 

@@ -12,7 +12,7 @@ namespace sluice {
 template <class T>
 class never_destroyed {
 public:
-    never_destroyed() : value_{new(storage_.data()) T{}} {}
+    never_destroyed() : value_{new (storage_.data()) T{}} {}
     never_destroyed(never_destroyed const&) = delete;
     never_destroyed& operator=(never_destroyed const&) = delete;
     ~never_destroyed() = default;

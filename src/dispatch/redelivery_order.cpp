@@ -20,9 +20,8 @@ void redelivery_order::take_notes(redelivery_order& from)
 
 void redelivery_order::begin(std::size_t held_max)
 {
-    std::ranges::stable_sort(noted_, {}, [](returned const& m) {
-        return std::pair{m.arrival, m.insertion};
-    });
+    std::ranges::stable_sort(noted_, {},
+                             [](returned const& m) { return std::pair{m.arrival, m.insertion}; });
     for (; !noted_.empty(); noted_.pop_back()) line_.push_front({.expected = noted_.back()});
     held_max_ = held_max;
     empty_drains_ = 0;

@@ -139,9 +139,9 @@ void management::restoration::end_round()
         return next_round();
     window_ = std::min(2 * window_, round_max);
     if (auto const of = of_.lock();
-        of && repeats_ < repeats_max && std::ranges::any_of(round_, [&](item const& i) {
-            return may_have_lost_an_end(*of, i);
-        })) {
+        of && repeats_ < repeats_max
+        && std::ranges::any_of(
+            round_, [&](item const& i) { return may_have_lost_an_end(*of, i); })) {
         ++repeats_;
         plan(*of);
         return next_round();

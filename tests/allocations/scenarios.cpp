@@ -199,8 +199,8 @@ client::consumer_options four_workers()
 
 void consume(subject& s)
 {
-    s.consumer = s.connection.consume(
-        "q", [&s](client::delivery const& d) { s.note(d); }, four_workers());
+    s.consumer =
+        s.connection.consume("q", [&s](client::delivery const& d) { s.note(d); }, four_workers());
     s.work([] {});
 }
 

@@ -157,9 +157,8 @@ TEST_P(Bodies, AStopFromAnotherThreadEndsTheCallsAndLeavesTheValue)
             std::jthread{[&] {
                 auto waiting = c.async_recv(boost::asio::use_future);
                 std::promise<std::pair<client::error_code, std::size_t>> picked;
-                sluice::select(on_recv(idle), on_recv(c))([&](client::error_code code, auto s) {
-                    picked.set_value({code, s.index});
-                });
+                sluice::select(on_recv(idle), on_recv(c))(
+                    [&](client::error_code code, auto s) { picked.set_value({code, s.index}); });
                 c.stop();
                 EXPECT_EQ(error_of([&] { waiting.get(); }), errc::channel_stopped);
                 auto const [code, index] = picked.get_future().get();

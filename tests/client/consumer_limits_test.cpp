@@ -70,8 +70,8 @@ TEST_F(ConsumerLimits, GoodMessagesPassOneBadOneThatExceedsTheLimitInBytes)
     fill("q", 3);
     client::consumer_options options{.concurrency = 2, .keep_failed = true};
     options.receiver.prefetch_bytes_max = 10'000;
-    auto const consuming = connection.consume(
-        "q", [](delivery const& d) { fail_if(number(d) < 0); }, options);
+    auto const consuming =
+        connection.consume("q", [](delivery const& d) { fail_if(number(d) < 0); }, options);
     ASSERT_TRUE(eventually([&] { return consuming.status().failed_tries > 0; }));
     fill("q", 3);
     EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 6; }));
@@ -87,8 +87,8 @@ TEST_F(ConsumerLimits, LooksAheadBySixteenMessagesForEachWorkerOrByItsCreditWind
         options.receiver.credit_window = window;
         relay line{{.port = broker.listen("127.0.0.1", 0).value(), .round_trip = 10ms}};
         auto const distant = connect_through(line);
-        auto const consuming = distant.consume(
-            "q", [&](delivery const&) { down.wait(true); }, options);
+        auto const consuming =
+            distant.consume("q", [&](delivery const&) { down.wait(true); }, options);
         EXPECT_EQ(waiting_after(consuming, window.value_or(64)), window.value_or(64));
         EXPECT_LE(consuming.status().unsettled, window ? 360U : 100U);
         EXPECT_FALSE(consuming.status().stalled);

@@ -162,18 +162,9 @@ std::vector<step> steps()
     auto const can_drain = [](world const& w) { return !w.drain || w.drain == check; };
     auto const has_unread = [](world const& w) { return w.unread > 0; };
     return {
-        {"add", always,
-         [](world& w) {
-             w.request({kind::add, 2});
-         }},
-        {"set", always,
-         [](world& w) {
-             w.request({kind::set, 1});
-         }},
-        {"window", always,
-         [](world& w) {
-             w.request({kind::window, 2});
-         }},
+        {"add", always, [](world& w) { w.request({kind::add, 2}); }},
+        {"set", always, [](world& w) { w.request({kind::set, 1}); }},
+        {"window", always, [](world& w) { w.request({kind::window, 2}); }},
         {"steer", steers, [](world& w) { w.write(w.ledger.steer(2, w.credit)); }},
         {"lower", steers, [](world& w) { w.write(w.ledger.steer(0, w.credit)); }},
         {"check", [=](world const& w) { return flows(w) && w.credit + w.partial > 0; },

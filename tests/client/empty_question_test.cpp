@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 struct broker {
     explicit broker(std::string_view product = "other", std::string_view version = "1")
         : properties{
-            encoded(value{value_map{{symbol{"product"}, product}, {symbol{"version"}, version}}})}
+              encoded(value{value_map{{symbol{"product"}, product}, {symbol{"version"}, version}}})}
     {
     }
     sluice::open greeting() const { return {.container_id = "peer", .properties = {properties}}; }

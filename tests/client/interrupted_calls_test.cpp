@@ -22,7 +22,7 @@ using boost::asio::use_future;
 struct broker_rig {
     broker_rig(char const* product, char const* version)
         : properties{
-            encoded(value{value_map{{symbol{"product"}, product}, {symbol{"version"}, version}}})}
+              encoded(value{value_map{{symbol{"product"}, product}, {symbol{"version"}, version}}})}
     {
         auto options = recovering();
         options.timeout = 10min;

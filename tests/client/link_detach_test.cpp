@@ -14,7 +14,7 @@ using offer = detach_plan::offer;
 using ending = detach_plan::ending;
 
 struct flag {
-    bool detach_facts::*member;
+    bool detach_facts::* member;
     char const* name;
 };
 constexpr std::array flags{flag{&detach_facts::has_error, "has_error"},

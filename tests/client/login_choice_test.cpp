@@ -98,9 +98,7 @@ std::vector<situation> all_clients()
     vary({[](auto& s) { s.options.sasl = client::sasl_choice::plain; },
           [](auto& s) { s.options.sasl = client::sasl_choice::anonymous; },
           [](auto& s) { s.options.sasl_mechanisms = names{"OAUTHBEARER"}; },
-          [](auto& s) {
-              s.options.sasl_mechanisms = names{"XOAUTH2", "PLAIN"};
-          },
+          [](auto& s) { s.options.sasl_mechanisms = names{"XOAUTH2", "PLAIN"}; },
           [](auto& s) {
               s.options.sasl_mechanisms = names{"EXTERNAL", "SCRAM-SHA-256", "ANONYMOUS"};
           }});

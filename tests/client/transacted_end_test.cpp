@@ -19,7 +19,7 @@ std::string over_an_end(Rule rule)
     return marks;
 }
 
-peer_profile peer_with(bool peer_profile::*quirk)
+peer_profile peer_with(bool peer_profile::* quirk)
 {
     peer_profile peer;
     peer.*quirk = true;

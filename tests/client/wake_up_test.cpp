@@ -34,7 +34,7 @@ class preemption {
 public:
     preemption()
     {
-        struct sigaction action {};
+        struct sigaction action{};
         action.sa_handler = [](int) {
             timespec const pause{.tv_sec = 0, .tv_nsec = 500'000};
             ::nanosleep(&pause, nullptr);
@@ -48,7 +48,7 @@ public:
     static void suspend(std::thread& thread) { ::pthread_kill(thread.native_handle(), SIGUSR2); }
 
 private:
-    struct sigaction before_ {};
+    struct sigaction before_{};
 };
 
 // The sanitizers report an access to a reply that its caller has destroyed.

@@ -29,7 +29,7 @@ std::string of_properties(message_properties properties)
     return verdict(m);
 }
 
-std::string of_section(value_map message::*section, value_map content)
+std::string of_section(value_map message::* section, value_map content)
 {
     message m;
     m.*section = std::move(content);
@@ -172,15 +172,9 @@ TEST(Validation, AllowsOnlyTheStandardsIdTypes)
 TEST(Validation, AllowsExactlyTheDepthThatTheDecoderReads)
 {
     std::vector<std::function<value(value const&)>> const wrappers{
-        [](value const& v) {
-            return value_list{1, v};
-        },
-        [](value const& v) {
-            return value_map{{"k", v}};
-        },
-        [](value const& v) {
-            return described_value{1ULL, v};
-        },
+        [](value const& v) { return value_list{1, v}; },
+        [](value const& v) { return value_map{{"k", v}}; },
+        [](value const& v) { return described_value{1ULL, v}; },
         [](value const& v) {
             return value_array{v.type(), value_list(1, 1ULL), value_list(1, v)};
         }};

@@ -57,8 +57,8 @@ struct rig {
     client::session session;
 
     explicit rig(client::connection_options const& options = strict())
-        : connection{container.connect("amqp://127.0.0.1:" + std::to_string(proxy.port()),
-                                       options)},
+        : connection{
+              container.connect("amqp://127.0.0.1:" + std::to_string(proxy.port()), options)},
           session{connection.begin()}
     {
     }

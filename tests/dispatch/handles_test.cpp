@@ -96,9 +96,7 @@ TEST_F(DispatcherHandles, ABarrierBeforeTheStartReturnsAndRollsNothingBack)
 
 TEST_F(DispatcherHandles, ANegativeBackoffIsRefused)
 {
-    EXPECT_EQ(code_of([&] {
-                  dispatch::dispatcher{session, {.failure_backoff_max = -1ms}};
-              }),
+    EXPECT_EQ(code_of([&] { dispatch::dispatcher{session, {.failure_backoff_max = -1ms}}; }),
               error::invalid_argument);
     EXPECT_NO_THROW((dispatch::dispatcher{session, {.failure_backoff_max = 0ms}}));
 }

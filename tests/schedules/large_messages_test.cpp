@@ -145,12 +145,7 @@ void run_seeds(bool tls)
 {
     auto const seeds = seeds_from_environment(30);
     for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
-        ASSERT_EQ(run_schedule(~seed,
-                               [&] {
-                                   return blocked_echo{seed, tls}.run();
-                               })
-                      .faults,
-                  "")
+        ASSERT_EQ(run_schedule(~seed, [&] { return blocked_echo{seed, tls}.run(); }).faults, "")
             << "SLUICE_SEED=" << seed << " replays this";
     }
 }

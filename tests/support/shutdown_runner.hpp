@@ -529,14 +529,12 @@ private:
         auto const ignore = [](error_code, auto const&...) {};
         for (int n = 0; n < s.count; ++n) {
             auto const options = tx.posting();
-            counted(
-                s, [&](auto done) { sender.async_send("body", options, done); }, ignore);
+            counted(s, [&](auto done) { sender.async_send("body", options, done); }, ignore);
         }
         if (s.count == 1)
             tx.commit();
         else if (s.count == 2)
-            counted(
-                s, [&](auto done) { tx.async_commit(done); }, ignore);
+            counted(s, [&](auto done) { tx.async_commit(done); }, ignore);
         else if (s.count == 3)
             tx.rollback();
     }
@@ -669,8 +667,7 @@ private:
 };
 
 /// @returns the breaches of the contract, one line each. It does not return if the library hangs.
-inline std::string run_program(
-    program const& p, step_trace const& trace = [](auto const&) {})
+inline std::string run_program(program const& p, step_trace const& trace = [](auto const&) {})
 {
     shutdown_monitor monitor;
     // Output on standard error fails a schedule, but the node may warn of what a program does.

@@ -35,8 +35,8 @@ error check_text(wire::cursor in, std::uint8_t code) noexcept
 
 encoded_value::encoded_value(raw_value raw) noexcept
     : encoded_value{
-        raw.empty() ? wire::code::null : wire::octet(raw.encoded.data()),
-        {raw.encoded.data() + (raw.empty() ? 0 : 1), raw.encoded.data() + raw.encoded.size()}}
+          raw.empty() ? wire::code::null : wire::octet(raw.encoded.data()),
+          {raw.encoded.data() + (raw.empty() ? 0 : 1), raw.encoded.data() + raw.encoded.size()}}
 {
 }
 

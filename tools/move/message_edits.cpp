@@ -64,7 +64,7 @@ void edit_map(bytes& content, raw_value section, std::string_view name, Edit edi
     splice(content, section.encoded, encoded(value{std::move(map)}));
 }
 
-void reset_header_field(bytes& content, std::optional<std::uint32_t> sluice::header::*field)
+void reset_header_field(bytes& content, std::optional<std::uint32_t> sluice::header::* field)
 {
     sluice::header first;
     bytes_view rest{content};

@@ -105,8 +105,8 @@ void wait_for_room(int descriptor, std::chrono::milliseconds timeout) noexcept
 
 bool errors_share_output_pipe() noexcept
 {
-    struct stat output {};
-    struct stat errors {};
+    struct stat output{};
+    struct stat errors{};
     return ::fstat(STDOUT_FILENO, &output) == 0 && ::fstat(STDERR_FILENO, &errors) == 0
            && S_ISFIFO(output.st_mode) && output.st_dev == errors.st_dev
            && output.st_ino == errors.st_ino;
@@ -115,7 +115,7 @@ bool errors_share_output_pipe() noexcept
 std::function<void()> write_interrupter()
 {
     return [thread = ::pthread_self()] {
-        struct sigaction without_restart {};
+        struct sigaction without_restart{};
         without_restart.sa_handler = [](int) {};
         ::sigaction(SIGURG, &without_restart, nullptr);
         ::pthread_kill(thread, SIGURG);

@@ -157,8 +157,7 @@ std::optional<message_slot> consumer_workers::next_try(guard& lock, lease const&
         }
         auto const step = next_step(now);
         update_prefetch(now);
-        log_.review(
-            policy_, [this](slot message) { return messages_[message].label; }, now);
+        log_.review(policy_, [this](slot message) { return messages_[message].label; }, now);
         switch (step.what) {
         case action::wait:
         case action::take: rest(lock, alive, step.what == action::take, now); return std::nullopt;

@@ -53,7 +53,7 @@ public:
     }
 
     template <class T>
-    void keep(std::exception_ptr const& failure, T management_session::*member, T made)
+    void keep(std::exception_ptr const& failure, T management_session::* member, T made)
     {
         std::lock_guard const lock{of_->mutex_};
         of_->failure_ = failure;

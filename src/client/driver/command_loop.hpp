@@ -115,8 +115,7 @@ public:
     template <class F>
     bool post(F f)
     {
-        return submit(
-            std::move(f), [](connection_core& on, F run) { run(on); }, [](F const&) {});
+        return submit(std::move(f), [](connection_core& on, F run) { run(on); }, [](F const&) {});
     }
     /// Keeps `held` until the strand has finished with the commands and flows that refer to it.
     void release_later(std::shared_ptr<void> held) noexcept;

@@ -164,9 +164,8 @@ link_order::woken link_order::remove(order_id id)
     if (node.empty())
         return {};
     auto const& gone = node.mapped();
-    for_each_key(gone, [&](order_key const& key) {
-        held_.erase({key.kind, key.text, gone.stage, id});
-    });
+    for_each_key(gone,
+                 [&](order_key const& key) { held_.erase({key.kind, key.text, gone.stage, id}); });
     return wake_after(id, gone, gone.stage);
 }
 

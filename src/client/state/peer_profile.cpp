@@ -64,9 +64,9 @@ unsigned groups_of_product(remote_open const& peer) noexcept
 }
 
 struct switch_rule {
-    bool peer_profile::*member = nullptr;
+    bool peer_profile::* member = nullptr;
     unsigned peers = 0;
-    bool engine::workarounds::*engine_switch = nullptr;
+    bool engine::workarounds::* engine_switch = nullptr;
 };
 
 /// The table without its texts, which a release build therefore does not contain.

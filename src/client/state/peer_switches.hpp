@@ -32,10 +32,10 @@ enum peer_group : unsigned {
 
 struct row {
     std::string_view name{};
-    bool peer_profile::*member = nullptr;
+    bool peer_profile::* member = nullptr;
     unsigned peers = 0;
     /// In place of `peers`: the peers are those for which the engine's table has this switch.
-    bool engine::workarounds::*engine_switch = nullptr;
+    bool engine::workarounds::* engine_switch = nullptr;
     std::string_view behaviour{};  ///< of the peer, in one sentence
     std::string_view remedy{};     ///< what Sluice does
     /// For `test`: a folder of interop/brokers/, and after a space any version but the default.

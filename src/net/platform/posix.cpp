@@ -134,7 +134,7 @@ std::optional<std::string> native_root_of(std::vector<std::string> const&) { ret
 
 std::string change_stamp(std::string const& path)
 {
-    struct stat status {};
+    struct stat status{};
     if (::stat(path.c_str(), &status) != 0)
         return "\n";
 #ifdef __APPLE__
@@ -156,7 +156,7 @@ int open_file(std::string const& name, open_mode mode)
 
 std::optional<file_status> status_of(int descriptor) noexcept
 {
-    struct stat status {};
+    struct stat status{};
     if (::fstat(descriptor, &status) != 0)
         return std::nullopt;
     if (S_ISREG(status.st_mode))

@@ -85,7 +85,7 @@ struct application {
 struct ending {
     std::string name;
     std::function<void(application&)> run;
-    std::function<void()> running_program::*needs = nullptr;
+    std::function<void()> running_program::* needs = nullptr;
     bool follows_cut = false;
 };
 

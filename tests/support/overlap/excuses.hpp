@@ -642,9 +642,11 @@ inline bool handler_skips_lost_link(record const&, suspect const& s)
 {
     auto const& d = *s.transfer;
     return d.on->lost() && d.on->over() < s.at && !(d.is_presettled && d.whole)
-           && std::ranges::any_of(s.link->calls, [&](call const* c) {
-                  return c->what == operation::set_handler && c->started < s.at;
-              });
+           && std::ranges::any_of(
+               s.link->calls,
+               [&](call const* c) {
+                   return c->what == operation::set_handler && c->started < s.at;
+               });
 }
 
 }  // namespace condition_of

@@ -68,9 +68,8 @@ void pcapng_reader::add_interface()
     if (interfaces_.size() == interfaces_max)
         throw std::runtime_error{"it has more than 65,536 interfaces"};
     auto const type = static_cast<int>(number(8, 2));
-    interface added {
-        .link_type = type == linktype_raw ? DLT_RAW : type, .snap_length = number(12, 4)
-    };
+    interface added{.link_type = type == linktype_raw ? DLT_RAW : type,
+                    .snap_length = number(12, 4)};
     for (std::size_t at = 16; at < block_.size(); at += 4 + (number(at + 2, 2) + 3) / 4 * 4) {
         if (number(at, 2) == if_tsresol) {
             auto const code = static_cast<int>(number(at + 4, 1));

@@ -248,8 +248,7 @@ std::optional<error_view> frame_encoder::error_of(std::string_view value)
         }
     }
     auto& name = kept_texts_.emplace_back(logged_text(format_, condition));
-    std::replace_if(
-        name.begin(), name.end(), [](unsigned char c) { return c >= 0x80; }, '?');
+    std::replace_if(name.begin(), name.end(), [](unsigned char c) { return c >= 0x80; }, '?');
     if (format_.short_conditions)
         name = full_condition(name, line_.kind);
     failed_ |= name.empty();

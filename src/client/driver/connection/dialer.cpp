@@ -49,8 +49,8 @@ void dialer::dial(boost::asio::any_io_executor const& on, clock_time now, logger
     connecting_ = o.connector
                       ? connect_with(o.connector, on, url(), timeout_, std::move(dialed))
                       : net::detail::connect_transport_with(
-                          on, url(), {.no_delay = o.no_delay, .timeout = timeout_}, load_tls,
-                          {o.proxy, o.websocket_headers}, sni_, std::move(dialed));
+                            on, url(), {.no_delay = o.no_delay, .timeout = timeout_}, load_tls,
+                            {o.proxy, o.websocket_headers}, sni_, std::move(dialed));
 }
 
 void dialer::stop() noexcept
