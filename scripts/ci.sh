@@ -18,6 +18,9 @@ checked_tests=(
     'interop\.client\.(artemis|rabbitmq4)'
 )
 
+# These install the library and compile programs against it, which takes minutes.
+installing_tests='^house\.(.*_consumer|compiler_options|plugin|packages)$'
+
 # The suites in which several threads use one object.
 tsan_suites=(RandomShutdown Threads Turns HandlerTurns Lifetime BlockingReply WaitingReader{,s} Executors ContainerEnd
     DirectMode PoolGrowth HandoverList DispatcherThreads FourWays ArrivalQueue AuditedThreads)
@@ -44,7 +47,7 @@ cmd_ci() {
         checked)
             [ -n "$only_build" ] || need_rabbitmq4
             SLUICE_PROPTEST_FOLDER='client;channels;forms' ci_part checked "${checked_targets[*]}" \
-                -R "^($(alternatives "${checked_tests[@]}"))\$" -LE 'soak|install' ;;
+                -R "^($(alternatives "${checked_tests[@]}"))\$" -E "$installing_tests" ;;
         asan)
             ci_part asan "$(echo sluice_{codec,engine,net,client}_tests)" -R '^(codec|engine|net|client)\.' ;;
         tsan)

@@ -10,6 +10,7 @@
 #include <boost/asio/use_future.hpp>
 #include <gmock/gmock.h>
 
+#include <any>
 #include <atomic>
 #include <deque>
 #include <future>
@@ -794,13 +795,15 @@ TEST_F(Listener, KeepsNoHandlerOfAReceiverThatIsAcceptedAfterItsConnectionsEnd)
 TEST_F(Listener, TakesMoveOnlyHandlers)
 {
     auto const ran = std::make_shared<kept<int>>();
+    auto const accepted = std::make_shared<kept<std::any>>();  // dropping one would close it
     auto const noting = [&](int number) {
-        return [ran, own = std::make_unique<int>(number)](auto const& first, auto const&... rest) {
+        return [ran, accepted, own = std::make_unique<int>(number)](auto const& first,
+                                                                    auto const&... rest) {
             ran->add(*own);
             if constexpr (std::is_same_v<decltype(first), link_request const&>)
                 first.refuse({.condition = condition::not_found});
             else if constexpr (sizeof...(rest) == 0)
-                std::ignore = first.accept();
+                accepted->add(first.accept());
         };
     };
     client::server_handlers const handlers{.on_connection = noting(1),

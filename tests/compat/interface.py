@@ -40,7 +40,10 @@ def parse(include):
     source = ''.join(f'#include <{path.relative_to(include)}>\n' for path in headers)
     library = Path(run('g++', '-print-libgcc-file-name')).parent
     options = ['-std=c++23', f'--gcc-install-dir={library}', f'-I{include}']
-    unit = cindex.Index.create().parse('all.cpp', options, [('all.cpp', source)])
+    try:
+        unit = cindex.Index.create().parse('all.cpp', options, [('all.cpp', source)])
+    except cindex.TranslationUnitLoadError:
+        sys.exit('Error: libclang refused its options. Replace older Python bindings with python3-clang-22')
     errors = [str(one) for one in unit.diagnostics if one.severity >= cindex.Diagnostic.Error]
     assert not errors, errors
     return [one for one in unit.cursor.get_children() if kind_of(one) == Kind.NAMESPACE and one.spelling == 'sluice']

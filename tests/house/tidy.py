@@ -54,7 +54,8 @@ MESSAGE_PATH = ('command', 'command_loop', 'session_handlers')
 # Private headers that the layers above their own may include.
 SHARED_INTERNALS = {'sluice/client/detail/credit_renewal.hpp', 'sluice/client/detail/prefetch_size.hpp',
                     'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/toolchain.hpp', 'sluice/codec/detail/wire.hpp',
-                    'sluice/net/detail/thread.hpp', 'sluice/client/detail/build_check.hpp', 'sluice/codec/detail/formatter.hpp'}
+                    'sluice/net/detail/thread.hpp', 'sluice/client/detail/build_check.hpp',
+                    'sluice/client/detail/handler.hpp', 'sluice/codec/detail/formatter.hpp'}
 # The layers that know no socket, thread, lock, clock, randomness, stream or log.
 PURE = ('codec', 'engine', 'audit')
 # The standard headers that they may use: the others bring in one of these things.

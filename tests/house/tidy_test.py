@@ -106,7 +106,7 @@ class Tidy(unittest.TestCase):
 
     def test_libraries_belong_to_their_layers(self):
         self.expect('src/client/a.cpp', '#include <boost/json.hpp>\n', 1, 'client may not use boost/json.hpp')
-        self.expect('src/client/a.cpp', '#include <fmt/format.h>\n', 1, 'client may not use fmt/format.h')
+        self.expect('src/client/a.cpp', '#include <CLI/CLI.hpp>\n', 1, 'client may not use CLI/CLI.hpp')
 
     def test_a_file_may_have_any_length(self):
         self.expect_clean('src/codec/a.cpp', '\n' * 2000)

@@ -7,7 +7,7 @@ endif()
 include(CheckCXXSourceCompiles)
 check_cxx_source_compiles([[
     #include <cstdlib>
-    #if !defined(__GLIBC__) || !defined(__GLIBCXX__)
+    #if !defined(__GLIBC__)
     #error
     #endif
     int main() {}

@@ -14,9 +14,7 @@
 #include <string>
 
 // This interface has strings but no containers, so _GLIBCXX_DEBUG need not match the library.
-#ifndef __GLIBCXX__
-#define SLUICE_DETAIL_STRING_TAG SLUICE_DETAIL_ABI_TAG
-#elif _GLIBCXX_USE_CXX11_ABI
+#if _GLIBCXX_USE_CXX11_ABI
 #define SLUICE_DETAIL_STRING_TAG
 #else
 #define SLUICE_DETAIL_STRING_TAG \

@@ -470,7 +470,9 @@ struct format_traits<symbol_string> {
 };
 }  // namespace sluice::detail
 
-/// A value_map is formatted as a value, not as a range of pairs.
+/// @cond
+// A value_map is formatted as a value, not as a range of pairs.
 template <>
 inline constexpr std::range_format std::format_kind<sluice::value_map> =
     std::range_format::disabled;
+/// @endcond

@@ -97,8 +97,8 @@ public:
 
     /// From now on the dispatcher handles the credit and the messages of `from`. With
     /// credit_window 0, nothing comes before, so the prefetch is never exceeded.
-    /// @param on_message empty: the consumer takes messages with receive()
-    /// @param on_message any callable with the signature of `listener`, also a move-only one
+    /// @param on_message any callable with the signature of `listener`, also a move-only one;
+    ///     empty: the consumer takes messages with receive()
     /// @pre `from` is of the dispatcher's session
     /// @throws error::invalid_argument for an invalid one, error::invalid_state if it is that of
     ///     another consumer, which is registered here or elsewhere
