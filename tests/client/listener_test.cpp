@@ -10,7 +10,6 @@
 #include <boost/asio/use_future.hpp>
 #include <gmock/gmock.h>
 
-#include <any>
 #include <atomic>
 #include <deque>
 #include <future>
@@ -790,31 +789,6 @@ TEST_F(Listener, KeepsNoHandlerOfAReceiverThatIsAcceptedAfterItsConnectionsEnd)
     auto const captured = std::make_shared<int>();
     asked.accept_receiver().on_message([captured](delivery const&) {});
     EXPECT_EQ(captured.use_count(), 1);
-}
-
-TEST_F(Listener, TakesMoveOnlyHandlers)
-{
-    auto const ran = std::make_shared<kept<int>>();
-    auto const accepted = std::make_shared<kept<std::any>>();  // dropping one would close it
-    auto const noting = [&](int number) {
-        return [ran, accepted, own = std::make_unique<int>(number)](auto const& first,
-                                                                    auto const&... rest) {
-            ran->add(*own);
-            if constexpr (std::is_same_v<decltype(first), link_request const&>)
-                first.refuse({.condition = condition::not_found});
-            else if constexpr (sizeof...(rest) == 0)
-                accepted->add(first.accept());
-        };
-    };
-    client::server_handlers const handlers{.on_connection = noting(1),
-                                           .on_session = noting(2),
-                                           .on_link = noting(3),
-                                           .on_closed = noting(4)};
-    listen(handlers);  // a copy
-    auto const c = connect();
-    EXPECT_THROW(std::ignore = c.begin().open_receiver("q"), boost::system::system_error);
-    c.close();
-    for (auto const number : {1, 2, 3, 4}) EXPECT_EQ(ran->next(), number);
 }
 
 }  // namespace

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <sluice/client/connection.hpp>
-#include <sluice/client/detail/handler.hpp>
 #include <sluice/export.hpp>
 
 #include <functional>
@@ -164,17 +163,12 @@ private:
 /// What a peer asks for before an earlier answer is given is kept, in order, and comes after the
 /// answer. What it takes back before the handler runs is not asked for
 /// (session_options::events_max bounds such requests).
-///
-/// A handler may be move-only. Copies of the struct then share it.
 struct server_handlers {
-    /// default: accepted
-    detail::copyable_handler<void(connection_request)> on_connection{};
-    /// default: accepted
-    detail::copyable_handler<void(session_request)> on_session{};
-    /// default: refused, amqp:not-found
-    detail::copyable_handler<void(link_request)> on_link{};
+    std::function<void(connection_request)> on_connection{};  ///< default: accepted
+    std::function<void(session_request)> on_session{};        ///< default: accepted
+    std::function<void(link_request)> on_link{};              ///< default: refused, amqp:not-found
     /// A connection that was accepted is over.
-    detail::copyable_handler<void(connection, failure_ptr)> on_closed{};
+    std::function<void(connection, failure_ptr)> on_closed{};
 };
 
 /// A handle on a listener; copies refer to the same one. Thread-safe. It stops taking connections

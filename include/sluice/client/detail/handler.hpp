@@ -3,7 +3,6 @@
 
 #include <cstddef>
 #include <functional>
-#include <memory>
 #include <type_traits>
 #include <utility>
 
@@ -75,44 +74,6 @@ private:
 
     mutable holder callable_;
     std::function<Result(Args...)> function_;
-};
-
-template <class Signature>
-class copyable_handler;
-
-/// A std::function that also takes a move-only callable, which its copies then share. For the
-/// members of a struct that users copy.
-template <class Result, class... Args>
-class copyable_handler<Result(Args...)> : public std::function<Result(Args...)> {
-    using function = std::function<Result(Args...)>;
-
-public:
-    copyable_handler() noexcept = default;
-    copyable_handler(std::nullptr_t) noexcept {}  // NOLINT(google-explicit-constructor)
-
-    template <class F, class Callable = std::decay_t<F>>
-        requires(!std::is_same_v<Callable, copyable_handler>
-                 && std::is_invocable_r_v<Result, Callable&, Args...>)
-    copyable_handler(F&& f)  // NOLINT(google-explicit-constructor): as in std::function
-        : function(as_function(std::forward<F>(f)))
-    {
-    }
-
-private:
-    template <class F>
-    static function as_function(F&& f)
-    {
-        if constexpr (std::is_copy_constructible_v<std::decay_t<F>>) {
-            return std::forward<F>(f);
-        } else {
-            auto shared = std::make_shared<unique_handler<Result(Args...)>>(std::forward<F>(f));
-            if (!*shared)
-                return nullptr;
-            return [shared = std::move(shared)](Args&&... args) {
-                return (*shared)(std::forward<Args>(args)...);
-            };
-        }
-    }
 };
 
 }  // namespace sluice::client::detail
