@@ -53,6 +53,6 @@ cmd_ci() {
         tsan)
             suites=$(alternatives "${tsan_suites[@]}")
             SLUICE_TEST_NAME="^($suites)\\." ci_part tsan "$(echo sluice_{client,dispatch,node}_tests)" \
-                -R "^(client|dispatch|node)\\.($suites)\$" ;;
+                -R "^(client|dispatch|node)\\.(.*/)?($suites)\$" ;;
     esac
 }
