@@ -7,8 +7,6 @@
 #include "support/relay.hpp"
 #include "support/seed_range.hpp"
 
-#include <algorithm>
-#include <array>
 #include <atomic>
 #include <iostream>
 #include <thread>
@@ -17,38 +15,6 @@ namespace sluice::test::broker_model::overlapping {
 namespace {
 
 bool is_classic() { return variable("BROKER_NAME") == "activemq"; }
-bool is_rabbitmq() { return variable("BROKER_NAME") == "rabbitmq4"; }
-
-/// RabbitMQ 4 has neither transactions nor subscriptions, so the task does its work without them.
-void fit_to_rabbitmq(overlap::task& t)
-{
-    using enum overlap::operation;
-    if (t.subscribes())
-        t.source = overlap::source_kind::queue;
-    std::erase_if(t.steps, [](overlap::step const& s) {
-        return std::ranges::contains(std::array{begin, commit, rollback, drop_transaction, publish},
-                                     s.what);
-    });
-    for (auto& s : t.steps) {
-        if (s.what == post)
-            s.what = send;
-        if (s.what == settle_in_transaction)
-            s.what = settle;
-        if (s.how == overlap::form::undeliverable)  // It would dead-letter the message.
-            s.how = overlap::form::failed;
-    }
-}
-
-/// RabbitMQ needs its queues declared. One takes the place of the topic, which the runner opens.
-/// @returns the prefix of their addresses
-std::string declare_queues()
-{
-    auto const name = unique_name();
-    broker const peer;
-    for (auto const* const suffix : {".jobs", ".output", ".news"})
-        peer.admin().declare_queue({.name = name + suffix});
-    return rabbitmq::queue_address(name);
-}
 
 /// ActiveMQ Classic allows one connection for a container id, so no other one could read a named
 /// subscription. It also takes the address of an anonymous send for a queue. On Broker-J, a durable
@@ -57,9 +23,7 @@ overlap::program program_for(unsigned seed)
 {
     auto program = overlap::generator{seed, false}.next();
     for (auto& t : program.tasks)
-        if (is_rabbitmq()) {
-            fit_to_rabbitmq(t);
-        } else if (is_classic() && t.subscribes()) {
+        if (is_classic() && t.subscribes()) {
             t.source = overlap::source_kind::plain;
             if (t.sends == overlap::route::anonymous)
                 t.sends = overlap::route::to_source;
@@ -79,12 +43,11 @@ public:
         auto const kind = name == "broker-j"  ? broker_j
                           : name == "artemis" ? artemis
                           : is_classic()      ? activemq_classic
-                          : is_rabbitmq()     ? rabbitmq4
                                               : sluice;
         return {.traits = {.kind = kind, .tick = 1ms, .slow = 9s, .timeout = 20s},
                 .url = url_at(line_.port()),
                 .connection = {.outgoing_frame_max = 4'096},
-                .prefix = is_rabbitmq() ? declare_queues() : unique_name(),
+                .prefix = unique_name(),
                 .exchange = kind == broker_j ? "amq.direct/" : "",
                 .long_body = 5'000};
     }

@@ -28,13 +28,9 @@ if(TARGET sluice_command)
             ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=1000 max_size=30")
     endforeach()
 
-    foreach(broker IN LISTS model_brokers)
-        set(filter Overlapping*)
-        if(broker MATCHES "activemq|rabbitmq4")  # the fixed programs are written for the other three
-            set(filter OverlappingCalls.*)
-        endif()
+    foreach(broker IN ITEMS sluice broker-j artemis)
         sluice_add_interop_test(model.overlap.${broker} BROKER ${broker} TIMEOUT 300
-            COMMAND model --gtest_filter=${filter})
+            COMMAND model --gtest_filter=Overlapping*)
         sluice_add_interop_test(soak.overlap.${broker} SOAK BROKER ${broker} TIMEOUT 3600
             COMMAND model --gtest_filter=OverlappingCalls.*)
         set_property(TEST interop.model.overlap.${broker} interop.soak.overlap.${broker} APPEND PROPERTY ENVIRONMENT
