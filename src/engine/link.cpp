@@ -66,9 +66,6 @@ void link::settle_modes() noexcept
     // force.
     if (role_ == role::receiver && remote_.rcv_settle_mode == receiver_settle_mode::first)
         rcv_settle_mode_ = receiver_settle_mode::first;
-    if (role_ == role::sender && remote_.snd_settle_mode != options_.snd_settle_mode
-        && options_.snd_settle_mode == sender_settle_mode::mixed)
-        snd_settle_mode_ = remote_.snd_settle_mode;
     if (role_ == role::receiver)
         static_cast<receiver*>(this)->minds_settled_ =
             session_->options_.policy == flow_policy::strict
@@ -91,8 +88,12 @@ std::error_code link::attach(link_options options)
     options.name = std::move(options_.name);
     options_ = std::move(options);
     settle_modes();
-    if (role_ == role::sender)
+    if (role_ == role::sender) {
+        // Only a receiver that attaches first chooses the sender's mode. [2.7.3]
+        if (snd_settle_mode_ == sender_settle_mode::mixed)
+            snd_settle_mode_ = remote_.snd_settle_mode;
         static_cast<sender*>(this)->delivery_count_ = options_.initial_delivery_count;
+    }
     if (!session_->bind_local(*this))
         return make_error_code(error::handle_max_exceeded);
     if (!session_->connection_.admit_attach(session_->control_.attach_frame(*this).size())) {

@@ -141,19 +141,12 @@ std::error_code sender::settle(outgoing_delivery& d)
     return {};
 }
 
-/// What was queued before the peer's attach had come goes by what it says: how large a message may
-/// be, and who settles. [2.7.3]
+/// The peer's size limit also applies to what was queued before its attach arrived. [2.7.3]
 void sender::on_attached()
 {
     auto const limit = remote_.max_message_size.value_or(0);
     for (auto* d = queue_.front(); d;) {
         auto* const after = outgoing_delivery::list::after(d);
-        if (snd_settle_mode_ != sender_settle_mode::mixed) {
-            auto const settled = snd_settle_mode_ == sender_settle_mode::settled;
-            if (settled && !d->settled_)
-                d->notify_sent_ = true;  // its owner expects to hear of it
-            d->settled_ = settled;
-        }
         if (limit != 0 && d->payload_.size() > limit)
             withdraw(*d, make_error_code(error::message_size_exceeded));
         d = after;

@@ -398,8 +398,8 @@ TEST(OddPeers, AFlowWithoutCreditLeavesTheCreditAsItIs)
     EXPECT_TRUE(get(sending).value);
 }
 
-// The mode that a peer answers with is in force, whatever was asked for. [2.6.12]
-TEST(OddPeers, ASenderOfAPeerThatTakesSettledOnlySendsSettled)
+// The receiver's mode is a wish only if the receiver attaches first. [2.7.3]
+TEST(OddPeers, ASendFailsIfAPeerThatAnsweredWithModeSettledRejectsIt)
 {
     client_rig rig;
     auto opening = in_background([&] { return rig.session.open_sender("q"); });
@@ -411,8 +411,11 @@ TEST(OddPeers, ASenderOfAPeerThatTakesSettledOnlySendsSettled)
     auto const sender = get(opening).value.value();
     rig.peer.grant(1, 0);
     auto sending = in_background([&] { return sender.send("x"); });
-    EXPECT_EQ(rig.peer.skip_to<transfer>()->settled, true);
-    EXPECT_TRUE(get(sending).value);
+    ASSERT_NE(rig.peer.skip_to<transfer>()->settled, true);
+    auto const refusal = encoded(rejected{});
+    rig.peer.send(disposition{
+        .role = role::receiver, .first = delivery_number{0}, .settled = true, .state = {refusal}});
+    EXPECT_EQ(get(sending).code, error::rejected);
 }
 
 

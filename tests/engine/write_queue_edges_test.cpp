@@ -171,30 +171,46 @@ TEST(SenderThatIsNotAnsweredYet, KeepsToTheSizeThatItsReceiverNamesLater)
     EXPECT_EQ(s.credit(), 4u);
 }
 
-TEST(SenderThatIsNotAnsweredYet, KeepsToTheSettleModeThatItsReceiverNamesLater)
+TEST(SenderThatIsNotAnsweredYet, KeepsItsSettleModeWhateverItsReceiverAnswers)
 {
     for (auto const mode : {sender_settle_mode::settled, sender_settle_mode::unsettled}) {
-        engine_peer peer;
-        auto& session = peer.open_session();
-        auto& s = **session.attach_sender(link_named("S"));
-        auto const body = octets_of("x");
-        ASSERT_TRUE(s.send({body}, {.settled = false}));
-        ASSERT_TRUE(s.send({body}, {.settled = true}));
-        std::ignore = peer.frames();
-        auto const source = some_source();
-        auto const target = some_target();
-        peer.send(attach{.name = "S",
-                         .role = role::receiver,
-                         .snd_settle_mode = mode,
-                         .source = {source},
-                         .target = {target}});
-        peer.grant(5, s);
-        auto const settled = mode == sender_settle_mode::settled;
-        EXPECT_EQ(peer.wire(), settled
-                                   ? "transfer(h0 id=0 settled 'x') transfer(h0 id=1 settled 'x')"
-                                   : "transfer(h0 id=0 'x') transfer(h0 id=1 'x')");
-        auto const told = peer.events();
-        EXPECT_EQ(told.find("sent(S 0") != std::string::npos, settled) << told;
+        for (auto const attaches_cross : {false, true}) {
+            engine_peer peer;
+            auto& session = peer.open_session();
+            auto& s = **session.attach_sender(link_named("S"));
+            auto const body = octets_of("x");
+            ASSERT_TRUE(s.send({body}, {.settled = false}));
+            ASSERT_TRUE(s.send({body}, {.settled = true}));
+            if (!attaches_cross)
+                std::ignore = peer.frames();
+            auto const source = some_source();
+            auto const target = some_target();
+            peer.send(attach{.name = "S",
+                             .role = role::receiver,
+                             .snd_settle_mode = mode,
+                             .source = {source},
+                             .target = {target}});
+            std::ignore = peer.frames();
+            peer.grant(5, s);
+            ASSERT_TRUE(s.send({body}));
+            EXPECT_EQ(peer.wire(), "transfer(h0 id=0 'x') transfer(h0 id=1 settled 'x') "
+                                   "transfer(h0 id=2 'x')");
+            EXPECT_EQ(s.snd_settle_mode(), sender_settle_mode::mixed);
+        }
+    }
+}
+
+TEST(SenderThatAnswers, TakesTheSettleModeOfItsReceiverUnlessItHasItsOwn)
+{
+    using enum sender_settle_mode;
+    for (auto const own : {mixed, unsettled}) {
+        engine_peer peer{{.listener = true}};
+        peer.open_session();
+        peer.send(attach{.name = "S", .role = role::receiver, .snd_settle_mode = settled});
+        auto options = link_named("S");
+        options.snd_settle_mode = own;
+        ASSERT_FALSE(peer.link->attach(options));
+        EXPECT_EQ(peer.link->snd_settle_mode(), own == mixed ? settled : own);
     }
 }
 
