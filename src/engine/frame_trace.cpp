@@ -1,4 +1,5 @@
 // Frames as readable text: one line each, its fields by name.
+#include "codec/each_symbol.hpp"
 #include "codec/text_encoding.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -103,7 +104,12 @@ std::string text_of(error_view const& v)
 std::string text_of(symbols const& v)
 {
     std::string text = "[";
-    for (std::size_t i = 0; i < v.size(); ++i) text.append(i == 0 ? "" : ", ").append(v.at(i).text);
+    std::string_view separator;
+    sluice::detail::for_each_symbol(v, [&](symbol each) {
+        text.append(separator).append(each.text);
+        separator = ", ";
+        return true;
+    });
     return text + "]";
 }
 template <class T>

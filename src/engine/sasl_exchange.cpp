@@ -1,3 +1,4 @@
+#include "codec/each_symbol.hpp"
 #include "codec/wording.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -78,8 +79,10 @@ sasl_exchange::result sasl_exchange::report(event_kind kind, bytes_view data, st
 
 sasl_exchange::result sasl_exchange::take(sasl_mechanisms const& frame, bytes& /*out*/)
 {
-    for (std::size_t i = 0; i < frame.sasl_server_mechanisms.size(); ++i)
-        mechanisms_.emplace_back(frame.sasl_server_mechanisms.at(i).text);
+    sluice::detail::for_each_symbol(frame.sasl_server_mechanisms, [this](symbol each) {
+        mechanisms_.emplace_back(each.text);
+        return true;
+    });
     return report(event_kind::sasl_mechanisms, {}, step::choose);
 }
 

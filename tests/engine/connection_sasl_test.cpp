@@ -1,5 +1,6 @@
 // The SASL exchange, both roles. [5.3]
 #include "support/engine_peer.hpp"
+#include "support/linear_time.hpp"
 
 #include <sluice/engine/connection.hpp>
 
@@ -43,6 +44,18 @@ TEST(SaslInitiator, ChoosesAMechanismAndOpensAfterTheOutcome)
     peer.send_header();
     peer.send(open{.container_id = "peer"});
     EXPECT_EQ(peer.events(), "connection_opened()");
+}
+
+TEST(SaslInitiator, ReadsTheMechanismsInLinearTime)
+{
+    EXPECT_TRUE(takes_linear_time([](std::size_t count) {
+        engine_peer peer{client()};
+        std::ignore = peer.engine.open();
+        std::ignore = peer.frames();
+        peer.send_header(protocol_id::sasl);
+        offer(peer, std::vector<symbol>(count, "X"));
+        EXPECT_EQ(peer.engine.sasl_mechanisms().size(), count);
+    }));
 }
 
 TEST(SaslInitiator, AnswersChallenges)

@@ -1,5 +1,6 @@
 // Frames as text: the words of each kind of frame, and input cut anywhere.
 #include "support/engine_peer.hpp"
+#include "support/linear_time.hpp"
 
 #include <sluice/engine/frame_trace.hpp>
 
@@ -35,6 +36,15 @@ TEST(FrameTrace, ShowsATransferByTheNamesOfItsFieldsAndTheSizeOfItsPayload)
         .delivery_id = delivery_number{7}, .delivery_tag = bytes_view{tag}, .settled = true};
     EXPECT_EQ(traced(t, std::string(64, 'x')),
               "-> [0] transfer handle=0 delivery-id=7 tag=00000007 settled=true (64 octets)\n");
+}
+
+TEST(FrameTrace, ShowsAListOfSymbolsInLinearTime)
+{
+    EXPECT_TRUE(takes_linear_time([](std::size_t count) {
+        std::vector<symbol> const names(count, "x");
+        EXPECT_GT(traced(attach{.name = "L", .offered_capabilities = std::span{names}}).size(),
+                  count);
+    }));
 }
 
 TEST(FrameTrace, ShowsACoordinatorByItsNameAndADamagedTerminusAsAValue)

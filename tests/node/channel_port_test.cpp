@@ -1,5 +1,6 @@
 // The two links of a port of remote channels, frame by frame: how it begins, what ends it.
 #include "support/channel_rig.hpp"
+#include "support/linear_time.hpp"
 #include "support/node_rig.hpp"
 
 namespace sluice::test::channel_port_test {
@@ -58,6 +59,20 @@ TEST_F(NodeChannelPort, MayBeginWithTheLinkForReplies)
     std::ignore = c->wire();
     ask(opening(), 1);
     EXPECT_EQ(c->wire_without_flows().find("transfer(h0 id=0 settled "), 0u);
+    bye();
+}
+
+TEST_F(NodeChannelPort, ReadsTheCapabilitiesOfItsAttachInLinearTime)
+{
+    auto links = 0;
+    EXPECT_TRUE(takes_linear_time([&](std::size_t count) {
+        std::vector<symbol> const names(count, "x");
+        c->attach_link(
+            role::receiver, std::to_string(++links), "$channels",
+            [&](attach& a, source&, target&) { a.offered_capabilities = std::span{names}; });
+        auto const answer = c->wire();
+        EXPECT_TRUE(answer.contains("attach(") && !answer.contains("detach(")) << answer;
+    }));
     bye();
 }
 

@@ -58,15 +58,6 @@ std::uint64_t visit_dead_letters(node_core& core, channel_state const& c, Visit 
     return all - examined;
 }
 
-bool takes_several(engine::link const& l)
-{
-    auto const& offered = l.remote_attach().offered_capabilities;
-    for (std::size_t i = 0; i < offered.size(); ++i)
-        if (offered.at(i).text == protocol::together)
-            return true;
-    return false;
-}
-
 std::uint64_t random_number()
 {
     std::random_device source;
@@ -325,7 +316,7 @@ channel_replies::channel_replies(peer& p, engine::sender& s)
     : node_link{p, s},
       sender_{s},
       pair_{&p.core().channels().pair_of(p, s.name())},
-      together_{takes_several(s)}
+      together_{s.remote_attach().offered_capabilities.contains(protocol::together)}
 {
     pair_->join(*this);
 }

@@ -1,6 +1,7 @@
 // Sessions and links as their frames describe them. Arrays are indexed by direction.
 #include "tools/audit/report/flows.hpp"
 
+#include "codec/each_symbol.hpp"
 #include "tools/audit/report/facts.hpp"
 #include "tools/audit/report/page.hpp"
 
@@ -539,12 +540,16 @@ void flow_tracker::note_sasl_offer(traced_frame const& frame)
         may_have_chosen_ |= frame.number != 0;
         return;
     }
-    auto const& names = offer->sasl_server_mechanisms;
     sasl_offer_.clear();
-    for (std::size_t i = 0; i != std::min(names.size(), listed_max); ++i)
-        sasl_offer_.append(i == 0 ? "" : ", ").append(peer_excerpt(names.at(i).text));
-    if (names.size() > listed_max)
-        sasl_offer_ += " and others";
+    std::size_t listed = 0;
+    sluice::detail::for_each_symbol(offer->sasl_server_mechanisms, [&](symbol name) {
+        if (listed == listed_max) {
+            sasl_offer_ += " and others";
+            return false;
+        }
+        sasl_offer_.append(listed++ == 0 ? "" : ", ").append(peer_excerpt(name.text));
+        return true;
+    });
 }
 
 void flow_tracker::on_frame(traced_frame const& frame)
