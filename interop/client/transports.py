@@ -229,7 +229,7 @@ def certificates(folder, name):
 def checks_certificates(amqps, trusted):
     refuses(amqps, says=['self-signed', '--tls-ca'])
     refuses(amqps, *trusted, '--tls-server-name', 'elsewhere.example',
-            says=["is not for 'elsewhere.example'", 'localhost, 127.0.0.1'])
+            says=["is not for 'elsewhere.example'", 'DNS:localhost, IP:127.0.0.1'])
     # Java 17 refuses this name in SNI, so only a second attempt gets as far as the certificate.
     refuses(amqps, *trusted, '--tls-server-name', 'my_broker', says=["is not for 'my_broker'"])
     refuses(amqps.replace('guest:guest', 'guest:wrong'), *trusted, says=['refused the user or password (SASL SCRAM'])

@@ -54,6 +54,7 @@ std::string address_text(ASN1_OCTET_STRING const* ip)
     return {};
 }
 
+/// As OpenSSL prints them: "DNS:example.org, IP:192.0.2.1".
 std::string names_of(X509 const* certificate)
 {
     auto* const names = static_cast<GENERAL_NAMES*>(
@@ -65,21 +66,29 @@ std::string names_of(X509 const* certificate)
                           : name->type == GEN_IPADD ? address_text(name->d.iPAddress)
                                                     : std::string{};
         if (!text.empty())
-            out += (out.empty() ? "" : ", ") + text;
+            out.append(out.empty() ? "" : ", ")
+                .append(name->type == GEN_DNS ? "DNS:" : "IP:")
+                .append(text);
     }
     GENERAL_NAMES_free(names);
     return printable(out);
 }
 
-std::string name_advice(verify_fault const& v, bool allows_common_name)
+std::string name_advice(handshake_fault const& f, verify_fault const& v)
 {
     std::string const or_set = ", or set tls.server_name (--tls-server-name)";
+    if (v.code == X509_V_ERR_IP_ADDRESS_MISMATCH
+        && (", " + v.names + ",").contains(", DNS:" + f.wanted_name + ","))
+        return "it is for " + v.names
+               + "; the address is listed as a DNS name, so the server's "
+                 "certificate needs the entry IP:"
+               + f.wanted_name + " in its subjectAltName";
     if (!v.names.empty())
         return "it is for " + v.names + "; connect to one of these names" + or_set;
     if (v.common_name.empty())
         return "it lists no host name or address at all; the server needs a certificate with a "
                "subjectAltName";
-    if (allows_common_name)
+    if (f.allows_common_name)
         return "its common name is '" + v.common_name + "'; connect to that name" + or_set;
     return "it has no subjectAltName with a host name or address; to verify its common name '"
            + v.common_name + "' instead, set tls.allow_common_name (--tls-allow-common-name)";
@@ -92,8 +101,7 @@ std::string check_text(handshake_fault const& f, verify_fault const& v)
     switch (v.code) {
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-        return whose + " is not for '" + f.wanted_name + "'; "
-               + name_advice(v, f.allows_common_name);
+        return whose + " is not for '" + f.wanted_name + "'; " + name_advice(f, v);
     case X509_V_ERR_CERT_REVOKED:
         return whose + " was revoked by the CA \"" + v.issuer + "\"; the peer needs a new one";
     case X509_V_ERR_CRL_HAS_EXPIRED:

@@ -50,9 +50,10 @@ TEST(TlsVerify, AWildcardStandsForOneLabel)
 TEST(TlsVerify, AnotherNameIsRefusedAndBothAreNamed)
 {
     tls_rig r{{.names = "DNS:broker.example.org,IP:192.0.2.1"}};
-    EXPECT_THAT(refused_by_client(r), AllOf(HasSubstr("is not for 'localhost'"),
-                                            HasSubstr("it is for broker.example.org, 192.0.2.1"),
-                                            HasSubstr("tls.server_name")));
+    EXPECT_THAT(refused_by_client(r),
+                AllOf(HasSubstr("is not for 'localhost'"),
+                      HasSubstr("it is for DNS:broker.example.org, IP:192.0.2.1"),
+                      HasSubstr("tls.server_name")));
 }
 
 TEST(TlsVerify, ADotAloneIsNoNameThatAnyCertificateHas)
@@ -80,6 +81,20 @@ TEST(TlsVerify, AnAddressIsHeldAgainstAddressesAndNeverAgainstNames)
     tls_rig r{{.common_name = "127.0.0.1", .names = "DNS:127.0.0.1,IP:127.0.0.2"}};
     r.host = "127.0.0.1";
     EXPECT_THAT(refused_by_client(r), HasSubstr("is not for '127.0.0.1'"));
+}
+
+TEST(TlsVerify, AnAddressThatIsListedAsADnsNameIsSaidToNeedAnIpEntry)
+{
+    for (auto const* const names : {"DNS:127.0.0.1", "DNS:broker,DNS:127.0.0.1,IP:127.0.0.2"}) {
+        tls_rig r{{.names = names}};
+        r.host = "127.0.0.1";
+        EXPECT_THAT(refused_by_client(r),
+                    AllOf(HasSubstr("DNS:127.0.0.1"), HasSubstr("listed as a DNS name"),
+                          HasSubstr("needs the entry IP:127.0.0.1")));
+    }
+    tls_rig longer{{.names = "DNS:127.0.0.10"}};
+    longer.host = "127.0.0.1";
+    EXPECT_THAT(refused_by_client(longer), Not(HasSubstr("listed as a DNS name")));
 }
 
 TEST(TlsVerify, ACommonNameIsNoHostName)
@@ -115,8 +130,8 @@ TEST(TlsVerify, AnAllowedCommonNameKeepsAllOtherChecks)
     for (auto const& [certificate, host, text] : std::vector<refusal>{
              {{.common_name = "other", .names = ""}, "localhost", "its common name is 'other'"},
              {{.common_name = "127.0.0.2", .names = ""}, ip, "tls.server_name"},
-             {{.names = "DNS:other"}, "localhost", "it is for other"},
-             {{.common_name = ip, .names = "IP:127.0.0.2"}, ip, "it is for 127.0.0.2"},
+             {{.names = "DNS:other"}, "localhost", "it is for DNS:other"},
+             {{.common_name = ip, .names = "IP:127.0.0.2"}, ip, "it is for IP:127.0.0.2"},
              {{.names = "", .self_signed = true}, "localhost", "not trusted"},
              {{.common_name = ip, .names = "", .self_signed = true}, ip, "not trusted"},
              {{.common_name = ip, .names = "", .from = -7200, .until = -3600}, ip, "expired"}}) {
