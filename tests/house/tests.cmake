@@ -240,6 +240,30 @@ else()
     sluice_skip_test(house.pointer_into_a_temporary install clang)
 endif()
 
+# pkg-config and FetchContent apply a user's warning options to the public headers.
+if(TARGET sluice_client AND NOT MSVC)
+    set(all_headers ${PROJECT_BINARY_DIR}/house/all_headers.cpp)
+    file(GLOB_RECURSE includes RELATIVE ${PROJECT_SOURCE_DIR}/include CONFIGURE_DEPENDS
+        ${PROJECT_SOURCE_DIR}/include/*.hpp)
+    list(TRANSFORM includes REPLACE ".+" "#include <\\0>\n")
+    list(JOIN includes "" includes)
+    file(CONFIGURE OUTPUT ${all_headers} CONTENT "${includes}")
+    get_target_property(foreign_folders Boost::headers INTERFACE_INCLUDE_DIRECTORIES)
+    list(APPEND foreign_folders ${OPENSSL_INCLUDE_DIR})
+    list(REMOVE_ITEM foreign_folders ${CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES})
+    list(TRANSFORM foreign_folders PREPEND -isystem)
+    set(strictly -std=c++23 -fsyntax-only -Wall -Wextra -Wshadow -Wnon-virtual-dtor -Wconversion -Werror
+        -I${PROJECT_SOURCE_DIR}/include ${foreign_folders} ${all_headers})
+    add_test(NAME house.header_warnings COMMAND ${CMAKE_CXX_COMPILER} ${strictly})
+    set_tests_properties(house.header_warnings PROPERTIES LABELS house TIMEOUT 240)
+    if(clang_for_warnings)
+        add_test(NAME house.header_warnings_with_clang COMMAND ${clang_for_warnings} ${strictly})
+        set_tests_properties(house.header_warnings_with_clang PROPERTIES LABELS house TIMEOUT 240)
+    else()
+        sluice_skip_test(house.header_warnings_with_clang house clang)
+    endif()
+endif()
+
 # The command does not compile with another Boost than the library's.
 if(TARGET sluice_tools AND NOT MSVC)
     add_test(NAME house.command_with_another_boost COMMAND_EXPAND_LISTS

@@ -10,35 +10,6 @@
 
 namespace sluice {
 
-/// The types of part 1; `described` is one with a descriptor in front. [1.2, 1.6]
-enum class value_type : std::uint8_t {
-    null,
-    boolean,
-    ubyte,
-    ushort,
-    uint,
-    ulong,
-    byte,
-    short_,
-    int_,
-    long_,
-    float_,
-    double_,
-    decimal32,
-    decimal64,
-    decimal128,
-    char_,
-    timestamp,
-    uuid,
-    binary,
-    string,
-    symbol,
-    list,
-    map,
-    array,
-    described
-};
-
 /// The standard's name of the type, such as "ulong".
 SLUICE_EXPORT std::string_view to_string(value_type type) noexcept;
 

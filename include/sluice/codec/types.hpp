@@ -24,6 +24,36 @@ using bytes = std::vector<std::byte>;
 /// Equality of content; spans have none of their own.
 SLUICE_EXPORT bool same_bytes(bytes_view a, bytes_view b) noexcept;
 
+// Declared before the aliases for decimals, because g++'s -Wshadow reports the other order.
+/// The types of part 1; `described` is one with a descriptor in front. [1.2, 1.6]
+enum class value_type : std::uint8_t {
+    null,
+    boolean,
+    ubyte,
+    ushort,
+    uint,
+    ulong,
+    byte,
+    short_,
+    int_,
+    long_,
+    float_,
+    double_,
+    decimal32,
+    decimal64,
+    decimal128,
+    char_,
+    timestamp,
+    uuid,
+    binary,
+    string,
+    symbol,
+    list,
+    map,
+    array,
+    described
+};
+
 /// An ASCII name from a constrained domain; refers to memory of somebody else. [1.6.21]
 struct symbol {
     std::string_view text;
@@ -85,7 +115,7 @@ struct SLUICE_EXPORT symbols {
 
     std::size_t size() const noexcept;
     bool contains(symbol s) const noexcept;
-    /// The i-th, or an empty symbol past the end.
+    /// The i-th, or an empty symbol past the end. For a received field, its time grows with `i`.
     symbol at(std::size_t i) const noexcept;
 };
 

@@ -121,7 +121,8 @@ enum class incoming_event : std::uint8_t {
     count_
 };
 
-namespace detail {
+// A namespace of their own keeps the short aliases away from other code.
+namespace detail::tables {
 using c = connection_state;
 using ce = connection_event;
 inline constexpr transition<c, ce> connection_rows[] = {
@@ -287,13 +288,13 @@ inline constexpr transition<i, ie> incoming_rows[] = {
     {i::complete, ie::link_lost, i::settled, "", "stale: settling it is an error"},
     {i::answered, ie::link_lost, i::settled, "", "stale: the settlement is not learnt"},
 };
-}  // namespace detail
+}  // namespace detail::tables
 
-inline constexpr auto connection_table = make_state_table(detail::connection_rows);
-inline constexpr auto session_table = make_state_table(detail::session_rows);
-inline constexpr auto link_table = make_state_table(detail::link_rows);
-inline constexpr auto outgoing_table = make_state_table(detail::outgoing_rows);
-inline constexpr auto incoming_table = make_state_table(detail::incoming_rows);
+inline constexpr auto connection_table = make_state_table(detail::tables::connection_rows);
+inline constexpr auto session_table = make_state_table(detail::tables::session_rows);
+inline constexpr auto link_table = make_state_table(detail::tables::link_rows);
+inline constexpr auto outgoing_table = make_state_table(detail::tables::outgoing_rows);
+inline constexpr auto incoming_table = make_state_table(detail::tables::incoming_rows);
 
 static_assert(connection_table.deterministic() && session_table.deterministic()
               && link_table.deterministic() && outgoing_table.deterministic()

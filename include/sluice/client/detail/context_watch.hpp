@@ -34,7 +34,7 @@ protected:
 
     using taken_handler = std::unique_ptr<void, void (*)(void*)>;
 
-    ~watched_handler() = default;
+    virtual ~watched_handler() = default;
     void watch(boost::asio::execution_context& context);
     /// Moves the handler into the result and drops its executor. Never called after a claim.
     virtual taken_handler take_handler() = 0;

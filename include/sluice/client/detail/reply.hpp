@@ -406,7 +406,7 @@ private:
                 watch(boost::asio::query(*executor_, execution::context));
         }
     }
-    ~basic_handler_reply()
+    ~basic_handler_reply() override
     {
         if (canceller_)
             canceller_->on_completed();
