@@ -194,7 +194,7 @@ private:
                                 channels::options const& o)
     {
         if (how == "fail" || (how == "exception" && o.counts_exceptions))
-            book.count_try(id, o.retry_delay);
+            book.count_try(id, o.retry_delay.value_or(1s));
         else if (how == "reject")
             book.bury(id);
         else

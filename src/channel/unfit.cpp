@@ -18,7 +18,7 @@ std::string unfit(std::string const& name, options const& o)
         return "options::async_ack_delay is negative";
     if (o.keep_closed < none)
         return "options::keep_closed is negative";
-    if (o.retry_delay < none || o.retry_delay > std::chrono::days{49})
+    if (o.retry_delay && (*o.retry_delay < none || *o.retry_delay > std::chrono::days{49}))
         return "options::retry_delay must be between 0 and 49 days";
     return o.timeout < none ? "options::timeout is negative" : "";
 }

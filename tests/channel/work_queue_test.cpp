@@ -401,7 +401,7 @@ TEST(RetryDelay, TheDefaultTriesOutlastAnOutageOfFiveMinutes)
 
 TEST(RetryDelay, OneThatTheProgramSetsIsTheSameForEveryTry)
 {
-    for (auto const set : {0ms, 150ms, 1'000ms, 60'000ms})
+    for (auto const set : {0ms, 150ms, 1'000ms, 1'001ms, 60'000ms})
         for (auto const tries : {0U, 1U, 9U, UINT32_MAX})
             EXPECT_EQ(detail::delay_after_failure(set, tries), set);
 }

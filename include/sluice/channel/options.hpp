@@ -5,6 +5,7 @@
 #include <sluice/codec/channel_protocol.hpp>
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 namespace sluice::channels {
@@ -13,9 +14,9 @@ using channel_protocol::guarantee;
 using client::milliseconds;
 using client::no_timeout;
 
-/// As options::retry_delay: 1 s after a value's first failed try, and twice as long after each
-/// further one, up to 256 s. The odd number tells it from a fixed delay of 1 s.
-inline constexpr milliseconds doubling_delay{1'001};
+/// An unset options::retry_delay: 1 s after a value's first failed try, and twice as long after
+/// each further one, up to 256 s.
+inline constexpr std::optional<milliseconds> doubling_delay{};
 
 /// Of channel<T>::open(). The first block is the channel's own: everybody who opens it has to give
 /// the same. No time may be negative.
@@ -44,8 +45,8 @@ struct options {
     /// A value that an exception leaves unsettled has failed one try. If false, it is released.
     bool counts_exceptions = true;
     /// A value that fails on this handle is delivered again after this time, at most 49 days.
-    /// Meanwhile other values pass it.
-    milliseconds retry_delay = doubling_delay;
+    /// Meanwhile other values pass it. Unset: the delay doubles with each try.
+    std::optional<milliseconds> retry_delay = doubling_delay;
     /// While the process runs, this handle keeps its values beyond the visibility timeout.
     bool renews = false;
 };
