@@ -80,7 +80,9 @@ void receiver::stop_drain()
 
 void receiver::repeat_drain()
 {
-    if (credit_.repeat_drain(situation()))
+    // ActiveMQ Classic would take the repeat for a renewal, and keep that credit after its answer.
+    if (!session_->connection_.workarounds_.awaits_drain_answer
+        && credit_.repeat_drain(situation()))
         request_flow();
 }
 

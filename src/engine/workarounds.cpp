@@ -39,11 +39,16 @@ workarounds workarounds_for(known_peer peer) noexcept
                 .separates_session_flows = true,
                 .drain_needs_window = true};
     case known_peer::artemis:
-    case known_peer::activemq_classic:
         return {.aborts_by_detach = true,
                 .repeats_drain = true,
                 .expects_overruns = true,
                 .ignores_late_flows = true};
+    case known_peer::activemq_classic:
+        return {.aborts_by_detach = true,
+                .repeats_drain = true,
+                .expects_overruns = true,
+                .ignores_late_flows = true,
+                .awaits_drain_answer = true};
     case known_peer::rabbitmq3:
         return {.aborts_by_detach = true, .expects_overruns = true, .keeps_turn = true};
     case known_peer::rabbitmq4: return {.aborts_by_detach = true};

@@ -116,6 +116,21 @@ TEST(Workarounds, KeepTheOwnersSwitchesForAPeerWithoutProperties)
     EXPECT_EQ(switches_of(peer, r, peer.open_sender(options)), "presettled abort drain ");
 }
 
+TEST(Workarounds, RepeatAnUnansweredDrainOnArtemisButNotOnActiveMqClassic)
+{
+    for (std::string_view const product : {"apache-activemq-artemis", "ActiveMQ"}) {
+        engine_peer peer;
+        open_as(peer, product);
+        peer.open_session();
+        auto& r = peer.open_receiver();
+        r.set_credit(3);
+        r.drain();
+        peer.forget_so_far();
+        r.repeat_drain();
+        EXPECT_EQ(peer.wire().contains("drain"), product != "ActiveMQ") << product;
+    }
+}
+
 /// Whether the connection is still open after this frame.
 template <class Performative>
 bool survives(std::string_view product, bool applied, Performative const& frame,

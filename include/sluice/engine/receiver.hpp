@@ -38,6 +38,7 @@ public:
     void stop_drain();
     /// Writes an unanswered drain again, if that can help: with link_options::repeats_drain, or if
     /// only credit that was taken back remains. The owner calls this from time to time.
+    /// It does nothing for a peer that needs workarounds::awaits_drain_answer.
     void repeat_drain();
     /// For a peer that takes a limit below its delivery-count for unlimited credit. A delivery
     /// beyond the limit is answered with a flow, which stops the peer. Unless the session is

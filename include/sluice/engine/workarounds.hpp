@@ -36,6 +36,7 @@ struct workarounds {
     bool ignores_late_flows = false;       ///< connection::ignore_late_flows()
     bool keeps_turn = false;               ///< link_options::keeps_turn
     bool drain_needs_window = false;       ///< link_options::drain_needs_window
+    bool awaits_drain_answer = false;      ///< receiver::repeat_drain() does nothing
 };
 
 /// The one table of these switches. Sluice's client takes them from here too.
