@@ -376,31 +376,6 @@ TEST_F(AnyBrokerSubscription, AnUnsubscribeFailsForAReceiverThatHasOnlyItsName)
     own.open_receiver(topic, audit()).unsubscribe();
 }
 
-TEST_F(AnyBrokerSubscription, AnUnsubscribeOfANameWithABarDeletesOnlyThatOneOrFails)
-{
-    if (broker.starts_with("rabbitmq"))
-        return;  // It has no durable subscriptions.
-    auto const own = connect_as(name);
-    auto const with_bar = client::subscribe({.name = "audit|eu", .durable = true});
-    own.open_receiver(topic, audit()).close();
-    auto const from = own.open_receiver(topic, without_prefetch(with_bar));
-    auto const to = publisher(topic);
-    send_numbers(to, 0, 1);
-    auto const failure = failure_of([&] { from.unsubscribe(); });
-    if (broker == "artemis")
-        EXPECT_THAT(failure, HasSubstr("'|'"));
-    else
-        EXPECT_EQ(failure, "no error");
-
-    auto const again = own.open_receiver(topic, with_bar);
-    auto const neighbour = own.open_receiver(topic, audit());
-    send_numbers(to, 1, 2);
-    EXPECT_EQ(take(again), failure == "no error" ? "1" : "0");
-    expect_numbers(neighbour, 0, 2);
-    neighbour.unsubscribe();
-    std::ignore = failure_of([&] { again.unsubscribe(); });
-}
-
 TEST_F(ArtemisSubscription, AQueueThatTheAddressNamesNeedsNoFixedContainerId)
 {
     auto const own = connect_as(name);

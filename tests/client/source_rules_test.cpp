@@ -70,15 +70,38 @@ TEST(SourceRules, ArtemisHasToProveAnUnsubscribe)
     EXPECT_EQ(proof_of_unsubscribe(subscribed({}), {}, classic()), unsubscribe_proof::none);
 }
 
-TEST(SourceRules, OnArtemisABarInAnUnsharedDurableNameWouldDeleteAnotherSubscription)
+TEST(SourceRules, ASubscriptionNameWithABarIsRefused)
 {
-    auto const with_bar = subscribed({.name = "a|b", .durable = true});
-    EXPECT_TRUE(would_unsubscribe_another(with_bar, artemis()));
-    EXPECT_FALSE(would_unsubscribe_another(with_bar, classic()));
-    for (auto const& harmless : {subscription{.name = "a", .durable = true},
-                                 subscription{.name = "a|b", .durable = true, .shared = true},
-                                 subscription{.name = "a|b"}})
-        EXPECT_FALSE(would_unsubscribe_another(subscribed(harmless), artemis()));
+    for (auto const durable : {false, true}) {
+        for (auto const shared : {false, true}) {
+            subscription const s{.name = "orders|eu", .durable = durable, .shared = shared};
+            EXPECT_THAT([&] { subscribe(s); }, testing::ThrowsMessage<std::exception>(HasSubstr(
+                                                   "subscription::name must not contain '|'")));
+        }
+    }
+}
+
+TEST(SourceRules, ASharedSubscriptionIsRefusedOnRabbitMqAlthoughItIsOffered)
+{
+    remote_open said;
+    said.product = "RabbitMQ";
+    said.version = "4.4.2";
+    said.offered_capabilities = {"SHARED-SUBS"};
+    remote_attach answer;
+    answer.offered_capabilities = {"SHARED-SUBS"};
+    auto const asked = subscribed({.name = "workers", .shared = true}, "/topic/news");
+    EXPECT_THAT(why_unmet(asked, nullptr, {}, profile_of(said)), HasSubstr("no shared"));
+    EXPECT_THAT(why_unmet(asked, &answer, {}, profile_of(said)), HasSubstr("no shared"));
+}
+
+TEST(SourceRules, ASharedSubscriptionWithoutANameIsRefusedUnlessItsAddressNamesAQueue)
+{
+    auto sharing = artemis();
+    sharing.offers_shared_subscriptions = true;
+    EXPECT_THAT(why_unmet(subscribed({.shared = true}), nullptr, {}, sharing),
+                HasSubstr("set subscription::name"));
+    EXPECT_EQ(why_unmet(subscribed({.shared = true}, "news::a"), nullptr, {}, sharing), "");
+    EXPECT_EQ(why_unmet(subscribed({.name = "a", .shared = true}), nullptr, {}, sharing), "");
 }
 
 TEST(SourceRules, ASubscriptionThatOneBrokerWouldKeepIsNotClosedThere)

@@ -43,13 +43,14 @@ struct SLUICE_EXPORT source_filters {
 struct subscription {
     std::string name{};    ///< of the subscription; empty: one that ends with its link
     bool durable = false;  ///< messages are kept while nobody receives
-    bool shared = false;   ///< each message goes to one of its receivers
+    bool shared = false;   ///< each message goes to one of its receivers; needs a name
     bool global = false;   ///< shared by all clients, not only those with this container-id
     /// Which receiver of the same container it is, for a link name of its own.
     unsigned receiver_number = 0;
 };
 
 /// `options` for a receiver of this subscription: link name, durability, expiry, capabilities.
+/// Throws error::invalid_argument if the name contains `|`, where brokers cut it.
 SLUICE_EXPORT receiver_options subscribe(subscription const& s, receiver_options options = {});
 
 }  // namespace sluice::client

@@ -1,4 +1,6 @@
 // Filters and subscriptions, encoded.
+#include "client/driver/user_values.hpp"
+
 #include <sluice/client/source_filters.hpp>
 
 namespace sluice::client {
@@ -42,6 +44,9 @@ bytes source_filters::encoded() const
 
 receiver_options subscribe(subscription const& s, receiver_options options)
 {
+    if (s.name.contains('|'))
+        detail::require_none("subscription::name must not contain '|', because brokers ignore what "
+                             "follows it; choose another name");
     auto& source = options.source;
     source.capabilities.emplace_back("topic");
     if (s.shared)

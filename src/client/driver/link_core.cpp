@@ -129,10 +129,7 @@ void link_core::start_unsubscribe(reply_ptr<> r)
     submit_close(std::move(r), true, [this](call<> c) {
         if (!unsubscribing_.add(std::move(c), timeout_, core().now()))
             return;
-        if (auto const* const obstacle = obstacle_to_unsubscribe())
-            unsubscribe_obstacle_ = obstacle;
-        else
-            unsubscribes_ = true;
+        unsubscribes_ = true;
         end_for(end_cause::close);
     });
 }

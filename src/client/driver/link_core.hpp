@@ -281,8 +281,6 @@ protected:
     virtual engine::link_options to_engine() = 0;
     virtual attach_answer read_answer(engine::link const& l) const = 0;
     virtual void on_step(link_step step) = 0;
-    /// Why an unsubscribe must not reach the peer; null if it may.
-    virtual char const* obstacle_to_unsubscribe() const { return nullptr; }
     /// The peer has answered the closing detach of an unsubscribe. Calls conclude_unsubscribe().
     virtual void check_unsubscribe() {}
     /// Ends the link. @param obstacle why the subscription may remain, or null

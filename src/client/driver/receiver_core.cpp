@@ -158,14 +158,6 @@ attach_answer receiver_core::read_answer(engine::link const& l) const
     return {.address = source_of(l.remote_attach()).address, .lacks = source_.left_out(l)};
 }
 
-char const* receiver_core::obstacle_to_unsubscribe() const
-{
-    return would_unsubscribe_another(options_, broker())
-               ? "this broker cannot unsubscribe a name that contains '|'; delete the "
-                 "subscription's queue with the broker's own tools"
-               : nullptr;
-}
-
 void receiver_core::check_unsubscribe()
 {
     switch (proof_of_unsubscribe(options_, remote().source, broker())) {

@@ -173,7 +173,6 @@ private:
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
     attach_answer read_answer(engine::link const& l) const override;
-    char const* obstacle_to_unsubscribe() const override;
     void check_unsubscribe() override;
     void on_step(link_step step) override;
     void on_attached();

@@ -210,8 +210,8 @@ bool peer_profile::ignores_subscription(terminus const& asked, terminus const& g
 {
     auto const named =
         asked.durable != terminus_durability::none || has_capability(asked, "shared");
-    return named && is_topic(asked) && !is_topic(granted) && !offers_shared_subscriptions
-           && !is_exchange(asked);
+    return named && is_topic(asked) && !is_topic(granted)
+           && (lacks_subscriptions || !offers_shared_subscriptions) && !is_exchange(asked);
 }
 
 }  // namespace sluice::client::detail

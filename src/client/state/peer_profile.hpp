@@ -39,7 +39,6 @@ struct peer_profile {
     bool expires_subscription_queues = false;
     bool unsubscribes_stolen_links = false;
     bool confirms_any_unsubscribe = false;
-    bool cuts_name_at_unsubscribe = false;
     bool has_qualified_queues = false;
     bool keeps_dynamic_nodes = false;
     bool ignores_filters = false;

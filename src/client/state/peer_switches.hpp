@@ -145,15 +145,16 @@ inline constexpr row table[] = {
         .peers = offering_shared_subs,
         .behaviour =
             "It supports shared subscriptions, even if its attach omits the capability `shared`.",
-        .remedy = "Refuses a shared subscription only on other peers.",
+        .remedy = "Refuses a shared subscription only on other peers and on RabbitMQ.",
         .broker = "sluice",
         .test = "NodeSwitch.ASharedSubscriptionOpens",
     },
     {
         SLUICE_SWITCH(lacks_subscriptions),
         .peers = rabbitmq,
-        .behaviour = "It has only queues and exchanges. Its attach may appear to confirm a topic "
-                     "or subscription, but it creates neither.",
+        .behaviour =
+            "It has only queues and exchanges. Its attach may appear to confirm a topic "
+            "or subscription, and version 4.4 offers `SHARED-SUBS`, but it creates neither.",
         .remedy =
             "Refuses such a link, with the advice to declare a queue and bind it to an exchange.",
         .broker = "rabbitmq4",
@@ -201,15 +202,6 @@ inline constexpr row table[] = {
                   "the broker reports that it is gone.",
         .broker = "artemis",
         .test = "AnyBrokerSubscription.AnUnsubscribeFailsWhileASharedOneHasAnotherReceiver",
-    },
-    {
-        SLUICE_SWITCH(cuts_name_at_unsubscribe),
-        .peers = artemis,
-        .behaviour = "To unsubscribe, it cuts the name at the first vertical bar. For an unshared "
-                     "subscription with such a name, it thus deletes another one or none.",
-        .remedy = "Closes the receiver without an unsubscribe, and fails the call.",
-        .broker = "artemis",
-        .test = "AnyBrokerSubscription.AnUnsubscribeOfANameWithABarDeletesOnlyThatOneOrFails",
     },
     {
         SLUICE_SWITCH(has_qualified_queues),
@@ -573,14 +565,14 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(miscounts_small_renewals),
-        .peers = classic,
+        .engine_switch = &engine::workarounds::awaits_drain_answer,
         .behaviour = "If credit is renewed in steps of less than half of the prefetch, it reserves "
                      "more and more messages for the link, which other workers then cannot get. It "
                      "can also take a drain for a renewal while the previous one is unanswered, "
                      "and keep that credit after its answer.",
-        .remedy = "A dispatcher renews less than half only if no credit is left. The client does "
-                  "not repeat a drain whose answer is late, but your own further `drain()` can "
-                  "still cause the reservation.",
+        .remedy = "A dispatcher renews less than half only if no credit is left. Neither the "
+                  "client nor the engine repeats a drain whose answer is late, but your own "
+                  "further `drain()` can still cause the reservation.",
         .broker = "activemq",
         .test = "ActiveMqClassicWorkers.ATransactedListenerKeepsOnlyItsPrefetch",
     },

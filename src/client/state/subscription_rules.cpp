@@ -70,6 +70,16 @@ std::string why_not_durable(receiver_options const& asked, subscriber_facts cons
     return why;
 }
 
+/// A known broker offers SHARED-SUBS in its open, but another peer may wait for the attach.
+/// RabbitMQ 4.4 offers it to every client, although only its JMS plugin shares.
+bool may_share(remote_attach const* answer, peer_profile const& peer)
+{
+    if (peer.lacks_subscriptions)
+        return false;
+    return peer.offers_shared_subscriptions
+           || (answer ? answer->offers("SHARED-SUBS") : !peer.infers_topics);
+}
+
 bytes with_symbolic_direct_binding(bytes const& filter)
 {
     constexpr std::string_view name = "apache.org:legacy-amqp-direct-binding:string";
@@ -220,12 +230,6 @@ unsubscribe_proof proof_of_unsubscribe(receiver_options const& asked, terminus c
                                                          : unsubscribe_proof::lookup;
 }
 
-bool would_unsubscribe_another(receiver_options const& asked, peer_profile const& peer)
-{
-    return peer.cuts_name_at_unsubscribe && asked.name.find('|') != std::string::npos
-           && !has_capability(asked.source, "shared") && is_durable_subscription(asked, {}, peer);
-}
-
 bool may_hide_messages(terminus const& asked, receiving_counters const& seen,
                        peer_profile const& peer)
 {
@@ -297,16 +301,16 @@ std::string why_unmet(receiver_options const& asked, remote_attach const* answer
     if (peer.lacks_subscriptions && is_exchange(source) && asks_to_be_kept(source))
         return "a subscription is not durable on this broker, so it would miss the messages "
                "between two runs; declare a queue and bind it to the exchange";
-    // A known broker makes this offer in its open, but another peer may wait for the attach.
-    auto const may_share =
-        answer ? answer->offers("SHARED-SUBS") : !peer.infers_topics && !peer.lacks_subscriptions;
-    if (has_capability(source, "shared") && !peer.offers_shared_subscriptions && !may_share)
+    if (has_capability(source, "shared") && !may_share(answer, peer))
         return "this broker has no shared subscriptions, so each receiver would get every "
                "message; let the receivers share a queue";
     auto const reads_topic =
         is_topic(source) || grants_topic || subscriber.has_found_topic
         || (peer.needs_topic_prefix && source.address.starts_with(topic_prefix));
     auto const names_queue = source.dynamic || peer.is_qualified_queue(source.address);
+    if (reads_topic && !names_queue && has_capability(source, "shared") && asked.name.empty())
+        return "the subscription would not be shared, because each receiver generates its own "
+               "name for it; set subscription::name";
     return reads_topic && !names_queue
                    && is_durable_subscription(asked, {.capabilities = {"topic"}}, peer)
                ? why_not_durable(asked, subscriber, peer)

@@ -82,9 +82,6 @@ enum class unsubscribe_proof : std::uint8_t {
 unsubscribe_proof proof_of_unsubscribe(receiver_options const& asked, terminus const& granted,
                                        peer_profile const& peer);
 
-/// Whether the peer would take the receiver's closing detach for that of another subscription.
-bool would_unsubscribe_another(receiver_options const& asked, peer_profile const& peer);
-
 /// Whether the source may have further messages for a receiver although the peer sends none.
 bool may_hide_messages(terminus const& asked, receiving_counters const& seen,
                        peer_profile const& peer);
