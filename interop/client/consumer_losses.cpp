@@ -135,7 +135,7 @@ TEST_F(BrokerJLosses, ARejectionIsFinalAndSoonADeadLetterAtALimitOfAHundred)
 
 using AnyBrokerLosses = loss_rig;
 
-TEST_F(AnyBrokerLosses, AMessageThatExpiresWhileItFailsStaysSkipped)
+TEST_F(AnyBrokerLosses, AMessageThatExpiresWhileItFailsIsSkippedIfTheBrokerCanExpireIt)
 {
     std::atomic<bool> is_down{true};
     auto const handle = [&](delivery const& d) {
@@ -143,7 +143,8 @@ TEST_F(AnyBrokerLosses, AMessageThatExpiresWhileItFailsStaysSkipped)
             throw std::runtime_error{"not possible"};
         record(d);
     };
-    auto const consuming = connection.consume(name, handle, {.backoff_max = 100ms});
+    auto const consuming =
+        connection.consume(name, handle, {.retry_for = 3s, .backoff_max = 100ms});
     fill(3, [](message& m, int n) {
         if (n == 0)
             m.header.ttl = 1'500;
@@ -152,7 +153,9 @@ TEST_F(AnyBrokerLosses, AMessageThatExpiresWhileItFailsStaysSkipped)
     is_down = false;
     std::this_thread::sleep_for(500ms);
     consuming.stop();
-    EXPECT_THAT(handled, testing::ElementsAre("1", "2"));
+    auto const is_classic = connection.remote().product == "ActiveMQ";
+    EXPECT_EQ(std::ranges::count(handled, "0"), is_classic ? 1 : 0);
+    EXPECT_EQ(consuming.status().messages, 3U) << "a release has brought it back";
 }
 
 using ActiveMqClassicLosses = loss_rig;

@@ -102,7 +102,6 @@ struct BrokerJResponder : rig, testing::Test {
     void expect_backoff_and_progress(Serve serve)
     {
         constexpr int bad = 8;
-        auto const began = std::chrono::steady_clock::now();
         auto const to = connection.open_sender(queue);
         for (int i = 0; i < bad; ++i) to.send("bad").or_throw();
         client::responder_options options;
@@ -112,9 +111,7 @@ struct BrokerJResponder : rig, testing::Test {
         for (int i = 0; i < 50; ++i)
             ASSERT_EQ(service.request(message{"good"}).body_text(), "re: good");
         serving.stop();
-        // The backoff reaches a second after seven rounds. A slow machine only raises this bound.
-        auto const rounds_max = 10 + 3 * ((std::chrono::steady_clock::now() - began) / 1s);
-        EXPECT_LE(failures, bad * rounds_max);
+        EXPECT_EQ(failures, bad);
     }
 };
 

@@ -90,7 +90,7 @@ TEST_F(ArtemisService, AReplyToATemporaryQueueThatIsGoneCreatesNoQueue)
     EXPECT_EQ(queues.find(name + ".gone"), std::string::npos);
 }
 
-TEST_F(ArtemisService, AConsumerIsStalledWhenItsFailedMessagesStopThePaging)
+TEST_F(ArtemisService, AConsumerWarnsWhenItsFailedMessagesCanStopThePaging)
 {
     if (!takes_settings_as_json())
         GTEST_SKIP() << "this version cannot configure the address";

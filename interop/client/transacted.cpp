@@ -379,8 +379,8 @@ TEST_F(Transacted, EveryOutcomeTakesEffectWithTheCommitAndNoneWithARollback)
         }
         commits ? tx.commit() : tx.rollback();
     }
-    auto const redelivers_rejected = fragile.remote().product.starts_with("Apache Qpid Broker-J");
-    auto const expected = from_to(1, redelivers_rejected ? 3 : 2);
+    auto const keeps_rejected = fragile.remote().product.starts_with("Apache Qpid Broker-J");
+    auto const expected = from_to(1, 2);
     numbers again;
     while (again.size() < expected.size()) {
         auto const d = from.receive(patience);
@@ -389,7 +389,7 @@ TEST_F(Transacted, EveryOutcomeTakesEffectWithTheCommitAndNoneWithARollback)
     }
     EXPECT_EQ(sorted(again), expected);
     fragile.close();
-    EXPECT_EQ(content(in, 0), numbers{});
+    EXPECT_EQ(content(in, keeps_rejected ? 1 : 0), keeps_rejected ? numbers{3} : numbers{});
 }
 
 TEST_F(Transacted, AnOutcomeThatIsNoAcceptReturnsItsMessageIfTheReceiverEndsFirst)

@@ -121,7 +121,7 @@ TEST_F(BrokerJConsumer, CommitsAnAcceptanceInATransactionOfAnotherSession)
     EXPECT_EQ(handled.size(), 20u);
 }
 
-TEST_F(AnyBrokerConsumer, KeepsTheOrderOfOneWorkerAcrossRollbacks)
+TEST_F(AnyBrokerConsumer, KeepsTheOrderOfAGroupAcrossRollbacks)
 {
     auto const session = connection.begin();
     int tries = 0;
@@ -138,8 +138,9 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfOneWorkerAcrossRollbacks)
         record(d);
     };
     for (auto const adaptive : {true, false}) {
-        auto const consuming = connection.consume(orders(60, queue_type::classic), handle,
-                                                  {.adaptive_prefetch = adaptive});
+        auto const address =
+            orders(60, queue_type::classic, [](message& m, int) { m.properties.group_id = "g"; });
+        auto const consuming = connection.consume(address, handle, {.adaptive_prefetch = adaptive});
         EXPECT_TRUE(handles(60));
         consuming.stop();
         EXPECT_TRUE(std::ranges::is_sorted(handled)) << testing::PrintToString(handled);
@@ -157,7 +158,7 @@ TEST_F(AnyBrokerConsumer, PassesTheFailedMessagesOfItsPredecessor)
         record(d);
     };
     client::consumer_options options{.retry_for = 0ms, .backoff_max = 1h};
-    if (peer.is("sluice") || peer.admin())  // They mark those messages, which then cost no pause.
+    if (peer.admin())  // RabbitMQ marks those messages, which then cannot apply the brake.
         options.probe_interval = 1h;
     for (auto const good : {40u, 41u}) {
         auto const consuming = connection.consume(address, handle, options);

@@ -10,7 +10,8 @@ from promise_cases import DISPATCHERS, MOVERS, PREFETCH, RETURNING, Case
 LOOKAHEAD = 16  # messages that each worker of a consumer may fetch to find another group
 BEHIND_FAILED_GROUPS = 1024  # messages that a consumer may hold unseen
 EXPIRED_HELD = 21  # expired messages of a quorum queue that a `move` holds, if it moves none
-REJECTED_IN_OUTAGE = 30  # messages that a handler which gives up may reject in a minute
+BRAKE_AFTER = 64  # failed first tries in a row
+BRAKED_REJECTIONS = 10  # in a second, for a handler that gives up at its second retry
 
 
 @dataclass
@@ -113,7 +114,8 @@ def findings(case: Case, history: History, dead_with_blanks: int) -> list[str]:
     if len(dead := dead_letters(case, history)) > dead_letters_max(case, dead_with_blanks):
         found.append(f'dead letters {describe(dead)}'
                      + f', against {dead_with_blanks} with blank messages' * counts_returns(case))
-    if len(rejected := history.rejected - case.bad()) > REJECTED_IN_OUTAGE:
+    rejected_max = BRAKE_AFTER + case.concurrency + BRAKED_REJECTIONS * case.outage_seconds
+    if len(rejected := history.rejected - case.bad()) > rejected_max:
         found.append(f'rejected in an outage {describe(rejected)}')
     if stuck := (history.awaited & set(history.left)) - set(history.done):
         found.append(f'never processed {describe(stuck)}')

@@ -1,4 +1,5 @@
 // Each case fails without one of the client's switches for RabbitMQ.
+#include "client/driver/delivery_core.hpp"
 #include "support/delay_relay.hpp"
 #include "switch_rig.hpp"
 
@@ -56,21 +57,21 @@ TEST_F(RabbitMq3Switch, AFailingMessageDoesNotRunIntoTheConsumerTimeout)
     };
     auto const to = connection.open_sender(name);
     ASSERT_TRUE(set_times("6000", "500"));
-    auto const handle = [](client::delivery const& d) {
-        if (d.message().body_text() == "poison")
-            throw std::runtime_error{"not possible"};
-    };
-    auto const consuming =
-        connection.consume(name, handle, {.retry_for = 200ms, .backoff_max = 100ms});
+    auto const from = connection.begin().open_receiver(name);
     EXPECT_TRUE(evaluate("application:set_env(rabbit, consumer_timeout, 1800000)"));
+    // The message seems to have arrived 20 minutes ago, and fails until it is delivered again.
+    from.on_message([](client::delivery const& d) {
+        if (!d.message().header.is_first_acquirer())
+            return d.accept();
+        if (d.attempts() == 0)
+            client::detail::delivery_core::of(d).arrived -= 20min;
+        throw std::runtime_error{"not possible"};
+    });
     to.send("poison").or_throw();
     std::this_thread::sleep_for(8s);
     EXPECT_TRUE(set_times("1800000", "60000"));
-    to.send("good").or_throw();
-    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 1 || consuming.error(); }));
-    EXPECT_EQ(consuming.error(), nullptr);
-    consuming.stop();
-    EXPECT_EQ(take(connection.open_receiver(name)), "poison");
+    EXPECT_EQ(from.error(), nullptr);
+    EXPECT_EQ(from.counters().accepted, 1U);
 }
 
 TEST_F(RabbitMq3Switch, AStreamIsFinishedAfterItsLastBytesWereWritten)

@@ -3,7 +3,7 @@ sluice_need(GTest SLUICE_INTEROP libgtest-dev)
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/switches/*.cpp)
 sluice_add_program(interop_switches NAME switches FOLDER interop SOURCES ${sources}
     LIBRARIES sluice_rabbitmq GTest::gtest_main GTest::gmock)
-target_include_directories(interop_switches PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+target_include_directories(interop_switches PRIVATE ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR}/src)
 sluice_unite(interop_switches 0)
 sluice_compile_quickly(interop_switches)
 

@@ -1,8 +1,8 @@
-// Competing consumers and their broker in virtual time, with the real policy and prefetch
+// Competing consumers and their broker in virtual time, with the real retry_queue and prefetch
 // controller.
 #pragma once
 
-#include "client/state/consumer_policy.hpp"
+#include "client/retries/retry_status.hpp"
 
 #include <sluice/engine/prefetch_controller.hpp>
 
@@ -16,8 +16,8 @@
 namespace sluice::test::consumer_world {
 
 using namespace std::chrono_literals;
-using client::detail::consumer_policy;
-using client::detail::consumer_rules;
+using client::detail::retry_queue;
+using client::detail::retry_rules;
 using io::clock_time;
 
 struct job {
@@ -26,14 +26,16 @@ struct job {
     std::size_t content = 0;  ///< jobs without ids can have the same
     std::size_t size = 1;
     clock_time takes{1};
-    std::uint32_t fails = 0;  ///< so many of its first tries
+    std::uint32_t fails = 0;             ///< so many of its first tries
+    std::uint32_t delivered_before = 0;  ///< to a predecessor
 };
 struct interval {
     clock_time from{};
     clock_time to{};
 };
 struct scenario {
-    consumer_rules rules{};
+    retry_rules rules{};
+    bool ordered_groups = true;
     std::size_t consumers = 1;
     std::uint32_t fixed_window = 0;  ///< 0: adaptive
     bool rolls_back = false;         ///< a failed try returns its message, as a transaction does
@@ -47,11 +49,11 @@ struct scenario {
     std::vector<interval> outages{};
     std::vector<interval> pauses{};
     std::vector<clock_time> reconnects{};
-    std::vector<interval> partial_outages{};  ///< of the jobs with an even number
-    std::vector<clock_time> restarts{};       ///< of the first consumer, as by a crash
-    bool may_release = false;                 ///< a first delivery
-    bool counts_release = false;
-    std::uint32_t rejects_at_try = 0;  ///< the handler gives up by itself; 0: never
+    std::vector<interval> partial_outages{};       ///< of the jobs with an even number
+    std::vector<clock_time> restarts{};            ///< of the first consumer, as by a crash
+    std::optional<clock_time> takes_back_after{};  ///< the broker, each delivery by itself
+    std::uint32_t rejects_at_try = 0;              ///< the handler gives up by itself; 0: never
+    bool is_sampled = false;
 };
 
 struct job_record {
@@ -61,21 +63,48 @@ struct job_record {
     std::uint32_t tries = 0;
     std::uint32_t given_back = 0;
     std::uint32_t failed_deliveries = 0;
-    std::optional<interval> blocked{};  ///< the first and last moment at which others had to wait
+    clock_time left_at{};
+    std::optional<clock_time> away_since{};  ///< if it is back at the broker
+    clock_time away_longest{};
+    bool has_succeeded = false;  ///< also if the broker had taken it back by then
 
     bool has_left() const { return done || rejected || dead_lettered; }
 };
+struct try_record {
+    std::size_t job = 0;
+    std::uint32_t number = 1;  ///< among the tries of its job
+    clock_time start{};
+    clock_time end = clock_time::max();
+    /// All starts and ends are numbered, because several can have the same time.
+    std::size_t start_event = 0;
+    std::size_t end_event = SIZE_MAX;
+    bool has_failed = false;
+    bool has_succeeded = false;
+};
+/// The first consumer, after an event.
+struct sample {
+    clock_time now{};
+    bool is_stalled = false;
+    std::size_t held = 0;  ///< what it has taken and not finished, without running first tries
+    std::size_t held_bytes = 0;
+    bool has_taken = false;                         ///< it took a message after the previous sample
+    clock_time oldest_try = clock_time::max();      ///< the first try of any message that it has
+    clock_time oldest_arrival = clock_time::max();  ///< of those that are not running
+};
 struct observations {
     std::vector<job_record> jobs;
+    std::vector<try_record> tries;
+    std::vector<sample> samples;  ///< if scenario::is_sampled
+    /// The job and the time of each message that the consumer itself has returned.
+    std::vector<std::pair<std::size_t, clock_time>> returns;
     std::size_t running_most = 0;
     std::size_t taken_most = 0;
     std::size_t taken_bytes_most = 0;
     std::size_t passed_in_stream = 0;
     std::size_t passed_in_group = 0;
+    std::size_t passed_early_in_group = 0;  ///< before the other had been away for 30 s
     std::size_t passed = 0;
-    std::size_t steps_in_pause = 0;
-    std::size_t takes_without_backoff = 0;
-    std::size_t releases = 0;
+    std::size_t taken_back = 0;
     bool was_full = false;
 };
 
@@ -84,7 +113,10 @@ public:
     explicit world(scenario const& plan) : plan_{plan}
     {
         seen_.jobs.resize(plan.jobs.size());
-        for (std::size_t i = 0; i < plan.jobs.size(); ++i) queue_.push_back(i);
+        for (std::size_t i = 0; i < plan.jobs.size(); ++i) {
+            queue_.push_back(i);
+            seen_.jobs[i].failed_deliveries = plan.jobs[i].delivered_before;
+        }
         for (std::size_t i = 0; i < plan.consumers; ++i) consumers_.emplace_back(plan.rules);
         for (auto& c : consumers_) c.prefetch.restart(plan.round_trip);
         for (auto const time : plan.reconnects) at(time, [this] { reconnect(consumers_.front()); });
@@ -114,18 +146,22 @@ public:
     }
 
 private:
-    using action = consumer_policy::action;
-    using custody = consumer_policy::custody;
-    using slot = consumer_policy::slot;
+    using action = retry_queue::action;
+    using custody = client::detail::custody;
+    using slot = retry_queue::slot;
     struct delivery {
         std::size_t job = 0;
         std::uint32_t count = 0;
         bool stale = false;
+        bool is_withdrawn = false;
         bool failed = false;
+        std::size_t serial = 0;
+        clock_time arrived{};
+        std::optional<std::size_t> running{};  ///< its try_record
     };
     struct consumer {
-        explicit consumer(consumer_rules const& rules) : policy{rules} {}
-        consumer_policy policy;
+        explicit consumer(retry_rules const& rules) : policy{rules} {}
+        retry_queue policy;
         engine::prefetch_controller prefetch;
         engine::prefetch_observation link;
         std::deque<delivery> in_flight;
@@ -134,8 +170,6 @@ private:
         unsigned connection = 0;
         unsigned process = 0;
         clock_time timer{};
-        std::size_t first_failures_in_a_row = 0;
-        clock_time last_probe{-1h};
     };
 
     void at(clock_time time, std::function<void()> event)
@@ -145,7 +179,7 @@ private:
     void set_paused(bool paused)
     {
         paused_ = paused;
-        for (auto& c : consumers_) c.policy.set_paused(paused);
+        for (auto& c : consumers_) c.policy.set_halted(paused);
     }
 
     // ---- the broker
@@ -163,7 +197,14 @@ private:
             at(now_ + plan_.round_trip, [this, &c, n, connection = c.connection] {
                 if (connection != c.connection)
                     return;
-                c.inbox.push_back(c.in_flight.front());
+                auto& d = c.inbox.emplace_back(c.in_flight.front());
+                d.arrived = now_;
+                auto& record = seen_.jobs[n];
+                record.away_longest = time_away(record);
+                record.away_since.reset();
+                d.serial = ++serials_;
+                if (auto const after = plan_.takes_back_after)
+                    at(now_ + *after, [this, &c, serial = d.serial] { take_back(c, serial); });
                 c.in_flight.pop_front();
                 c.link.credit -= std::min(c.link.credit, 1u);
                 ++c.link.arrived;
@@ -175,15 +216,43 @@ private:
     void requeue(std::size_t n, bool to_tail, bool counts = true)
     {
         if (counts && ++seen_.jobs[n].failed_deliveries == plan_.delivery_limit)
-            return leave(seen_.jobs[n].dead_lettered);
+            return leave(n, &job_record::dead_lettered);
+        seen_.jobs[n].away_since = now_;
         auto const later = std::ranges::find_if(queue_, [n](auto other) { return other > n; });
         queue_.insert(to_tail ? queue_.end() : later, n);
     }
 
-    void leave(bool& how)
+    clock_time time_away(job_record const& of) const
     {
-        how = true;
+        return std::max(of.away_longest, now_ - of.away_since.value_or(now_));
+    }
+
+    void leave(std::size_t n, bool job_record::* how)
+    {
+        seen_.jobs[n].*how = true;
+        seen_.jobs[n].left_at = now_;
         progress_at_ = std::max(progress_at_, now_);
+    }
+
+    void take_back(consumer& c, std::size_t serial)
+    {
+        if (auto const unread = std::ranges::find(c.inbox, serial, &delivery::serial);
+            unread != c.inbox.end()) {
+            requeue(unread->job, false, false);
+            c.inbox.erase(unread);
+        }
+        auto const held = std::ranges::find_if(
+            c.taken, [&](auto const& each) { return each.second.serial == serial; });
+        if (held == c.taken.end() || held->second.stale)
+            return;
+        auto& [message, d] = *held;
+        d.stale = d.is_withdrawn = true;
+        ++seen_.taken_back;
+        requeue(d.job, false, false);
+        if (d.running)
+            return;
+        c.policy.on_taken_back(message, identify(d), now_);
+        c.taken.erase(held);
     }
 
     void reconnect(consumer& c)
@@ -209,54 +278,80 @@ private:
         reconnect(c);
         ++c.process;
         c.taken.clear();
-        c.first_failures_in_a_row = 0;
-        c.last_probe = -1h;
-        c.policy = consumer_policy{plan_.rules};
-        c.policy.set_paused(paused_);
+        c.policy = retry_queue{plan_.rules};
+        c.policy.set_halted(paused_);
     }
 
     // ---- the workers
 
+    /// As on a broker, a message's group is part of its content.
     client::detail::message_identity identify(delivery const& d) const
     {
-        return {.fingerprint = plan_.has_ids ? d.job : plan_.jobs[d.job].content,
-                .has_id = plan_.has_ids,
+        auto const& j = plan_.jobs[d.job];
+        return {.fingerprint = 1 + (plan_.has_ids ? d.job : j.content) + (j.group << 32U),
                 .delivery_count = d.count,
-                .came_before = d.count > 0,
-                .is_releasable = plan_.may_release && seen_.jobs[d.job].failed_deliveries == 0};
+                .has_id = plan_.has_ids,
+                .came_before = d.count > 0};
     }
 
     void work(consumer& c)
     {
         auto step = c.policy.next(now_);
-        for (; step.what != action::wait && (step.what != action::take || !c.inbox.empty());
-             step = c.policy.next(now_)) {
-            seen_.steps_in_pause += paused_ ? 1 : 0;
-            if (step.what == action::run && !plan_.rules.ordered_groups
-                && !c.policy.has_failed(step.message) && c.taken.at(step.message).count == 0)
-                note_probe(c);
-            carry_out(c, step.what == action::take ? take(c) : step);
+        for (; step.what != action::wait; step = c.policy.next(now_)) {
+            if (step.what != action::take)
+                carry_out(c, step);
+            else if (!c.inbox.empty())
+                take(c);
+            else if (!c.policy.on_no_message(now_))
+                break;
         }
-        if (auto const due = c.policy.deadline(now_); due && (c.timer <= now_ || *due < c.timer))
-            at(c.timer = *due, [] {});
+        if (auto const due = c.policy.deadline(now_);
+            due != clock_time::max() && (c.timer <= now_ || due < c.timer))
+            at(c.timer = due, [] {});
         c.link.now = now_;
         c.link.queued = static_cast<std::uint32_t>(c.inbox.size());
         c.link.waiting = step.what == action::take;
         c.link.credit = plan_.fixed_window == 0 ? c.prefetch.update(c.link).value_or(c.link.credit)
                                                 : plan_.fixed_window - c.link.queued;
         seen_.was_full |= c.policy.is_full();
+        take_sample(c, false);
     }
 
-    consumer_policy::step take(consumer& c)
+    void take_sample(consumer const& c, bool has_taken)
     {
+        if (!plan_.is_sampled || &c != &consumers_.front())
+            return;
+        sample s{.now = now_,
+                 .is_stalled = status_of(c.policy, now_).is_stalled,
+                 .has_taken = has_taken};
+        for (auto const& [message, d] : c.taken) {
+            if (auto const first = first_tries_.find(d.job); first != first_tries_.end())
+                s.oldest_try = std::min(s.oldest_try, first->second);
+            if (!d.running)
+                s.oldest_arrival = std::min(s.oldest_arrival, d.arrived);
+            if (d.running && seen_.tries[*d.running].number == 1)
+                continue;
+            ++s.held;
+            s.held_bytes += plan_.jobs[d.job].size;
+        }
+        seen_.samples.push_back(s);
+    }
+
+    void take(consumer& c)
+    {
+        take_sample(c, false);
         auto const d = c.inbox.front();
         c.inbox.pop_front();
         auto const& j = plan_.jobs[d.job];
         auto const group = std::to_string(j.group);
-        consumer_policy::arrival facts{.size = j.size};
-        if (j.group != 0)
+        retry_queue::arrival facts{
+            .size = j.size, .arrived = d.arrived, .can_return = !plan_.is_stream};
+        if (j.group != 0 && plan_.ordered_groups)
             facts.group = group;
-        if (c.policy.needs_identity(j.group != 0))
+        facts.repeats_running = std::ranges::any_of(c.taken, [&](auto const& each) {
+            return each.second.job == d.job && each.second.is_withdrawn;
+        });
+        if (c.policy.needs_identity() || facts.repeats_running)
             facts.identity = identify(d);
         auto const step = c.policy.on_arrival(facts, now_);
         c.taken[step.message] = d;
@@ -268,42 +363,47 @@ private:
         seen_.taken_most = std::max(seen_.taken_most, c.taken.size());
         seen_.taken_bytes_most = std::max(seen_.taken_bytes_most, bytes);
         if (step.what == action::run)
-            note_probe(c);
-        return step;
+            carry_out(c, step);
+        take_sample(c, true);
     }
 
-    void note_probe(consumer& c)
+    void carry_out(consumer& c, retry_queue::step step)
     {
-        if (c.first_failures_in_a_row >= 64
-            && now_ - std::exchange(c.last_probe, now_) < plan_.rules.probe_interval)
-            ++seen_.takes_without_backoff;
-    }
-
-    void carry_out(consumer& c, consumer_policy::step step)
-    {
-        if (step.what == action::wait || step.what == action::hold)
-            return;
-        auto const n = c.taken.at(step.message).job;
+        auto const d = c.taken.at(step.message);
         if (step.what == action::run)
-            return begin_try(c, step.message, n);
+            return begin_try(c, step.message, d.job);
         c.taken.erase(step.message);
         if (step.what == action::reject)
-            return leave(seen_.jobs[n].rejected);
+            return leave(d.job, &job_record::rejected);
+        c.policy.on_taken_back(step.message, identify(d), now_);
+        give_back(d.job, false);
+    }
+
+    void give_back(std::size_t n, bool counts)
+    {
         ++seen_.jobs[n].given_back;
+        seen_.returns.emplace_back(n, now_);
         if (!plan_.is_stream)
-            requeue(n, plan_.returns_to_tail);
+            requeue(n, plan_.returns_to_tail, counts);
     }
 
     void begin_try(consumer& c, slot message, std::size_t n)
     {
         auto const& j = plan_.jobs[n];
-        ++seen_.jobs[n].tries;
-        for (std::size_t earlier = 0; j.group != 0 && earlier < n; ++earlier)
-            if (plan_.jobs[earlier].group == j.group && !seen_.jobs[earlier].has_left())
-                ++seen_.passed_in_group;
+        first_tries_.emplace(n, now_);
+        c.taken.at(message).running = seen_.tries.size();
+        seen_.tries.push_back({.job = n,
+                               .number = ++seen_.jobs[n].tries,
+                               .start = now_,
+                               .start_event = ++try_events_});
+        for (std::size_t earlier = 0; j.group != 0 && earlier < n; ++earlier) {
+            auto const& other = seen_.jobs[earlier];
+            if (plan_.jobs[earlier].group != j.group || other.has_left())
+                continue;
+            ++seen_.passed_in_group;
+            seen_.passed_early_in_group += time_away(other) < 30s && !other.has_succeeded ? 1 : 0;
+        }
         seen_.passed += n > 0 && !seen_.jobs[n - 1].has_left() ? 1 : 0;
-        if (auto& blocked = seen_.jobs[n].blocked; c.policy.blocks_others(message))
-            blocked = interval{blocked ? blocked->from : now_, now_};
         seen_.running_most = std::max(seen_.running_most, c.policy.running());
         at(now_ + j.takes, [this, &c, message, process = c.process] {
             if (process == c.process)
@@ -313,47 +413,51 @@ private:
 
     void end_try(consumer& c, slot message)
     {
+        auto& record = seen_.tries[*std::exchange(c.taken.at(message).running, std::nullopt)];
         auto const d = c.taken.at(message);
         auto const is_now = [&](interval const& o) { return o.from <= now_ && now_ < o.to; };
         auto const is_down =
             std::ranges::any_of(plan_.outages, is_now)
             || (d.job % 2 == 0 && std::ranges::any_of(plan_.partial_outages, is_now));
-        if (is_down || plan_.jobs[d.job].is_bad
-            || seen_.jobs[d.job].tries <= plan_.jobs[d.job].fails)
+        auto const& j = plan_.jobs[d.job];
+        record.end = now_;
+        record.end_event = ++try_events_;
+        record.has_succeeded = !is_down && !j.is_bad && record.number > j.fails;
+        record.has_failed = !record.has_succeeded && record.number != plan_.rejects_at_try;
+        seen_.jobs[d.job].has_succeeded |= record.has_succeeded;
+        if (record.has_failed)
             return fail(c, message, d);
         if (!d.stale)
-            leave(seen_.jobs[d.job].done);
+            leave(d.job, record.has_succeeded ? &job_record::done : &job_record::rejected);
         c.taken.erase(message);
-        c.first_failures_in_a_row = 0;
-        c.last_probe = -1h;
-        c.policy.on_success(message, now_);
+        if (record.has_succeeded)
+            c.policy.on_success(message, now_);
+        else
+            c.policy.on_declined(message, now_);
+    }
+
+    custody custody_of(delivery const& d) const
+    {
+        if (d.stale)
+            return d.is_withdrawn ? custody::withdrawn : custody::lost;
+        if (plan_.is_stream)
+            return custody::in_log;
+        return plan_.rolls_back ? custody::rolled_back : custody::here;
     }
 
     void fail(consumer& c, slot message, delivery const& d)
     {
-        using verdict = consumer_policy::verdict;
-        if (seen_.jobs[d.job].tries == plan_.rejects_at_try) {
-            leave(seen_.jobs[d.job].rejected);
-            c.taken.erase(message);
-            return c.policy.on_declined(message, now_);
-        }
-        auto const where = d.stale            ? custody::lost
-                           : plan_.is_stream  ? custody::only_here
-                           : plan_.rolls_back ? custody::rolled_back
-                                              : custody::here;
+        using verdict = client::detail::failure_verdict;
         c.taken.at(message).failed = true;
-        c.first_failures_in_a_row += c.policy.has_failed(message) || d.count > 0 ? 0 : 1;
-        auto const prefetched = c.inbox.size() + c.link.credit + c.prefetch.window();
-        auto const what = c.policy.on_failure(message, identify(d), where, now_, prefetched).what;
-        if (where == custody::rolled_back)
+        c.policy.set_prefetched(c.inbox.size() + c.link.credit + c.prefetch.window());
+        auto const what = c.policy.on_failure(message, identify(d), custody_of(d), now_);
+        if (custody_of(d) == custody::rolled_back)
             requeue(d.job, plan_.returns_to_tail);
         if (what == verdict::reject)
-            leave(seen_.jobs[d.job].rejected);
-        if (what == verdict::release) {
-            ++seen_.releases;
-            requeue(d.job, plan_.returns_to_tail, plan_.counts_release);
-        }
-        if (what == verdict::reject || what == verdict::release || what == verdict::gone)
+            leave(d.job, &job_record::rejected);
+        if (what == verdict::give_back)
+            give_back(d.job, true);
+        if (what != verdict::keep)
             c.taken.erase(message);
     }
 
@@ -365,6 +469,9 @@ private:
     std::deque<std::size_t> queue_;
     std::deque<consumer> consumers_;
     std::size_t turn_ = 0;
+    std::size_t serials_ = 0;
+    std::size_t try_events_ = 0;
+    std::map<std::size_t, clock_time> first_tries_;  // by job
     bool paused_ = false;
 };
 

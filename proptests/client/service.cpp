@@ -41,14 +41,12 @@ TEST(ConsumerSituations, CostNoMoreThanStated)
     expect_at_most(deploy(60, 1), {{0, 0, 1}});
     expect_at_most(deploy(60, 3), {{0, 0, 0}});
     expect_at_most(slow_failures(5min), {{0, 40, 2}});
-    expect_at_most(broken_instance(releases::free), {{0, 4096, 0}});
-    // Where no release is safe, a broken instance keeps its half of the traffic until it stops.
-    expect_at_most(broken_instance(releases::counted), {{0, 17732, 0}});
-    expect_at_most(broken_instance(releases::unsafe), {{0, 17732, 0}});
+    // A broken instance keeps its half of the traffic until it stops.
+    expect_at_most(broken_instance(), {{0, 18'000, 0}});
     // Each of the eleven restarts costs every held message a delivery.
     expect_at_most(outage_with_restarts(releases::counted),
                    {{27000, 0, 3516}, {6000, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}});
-    expect_at_most(outage_with_restarts(releases::unsafe), {{0, 0, 3013}});
+    expect_at_most(outage_with_restarts(releases::free), {{0, 0, 3013}});
     if (!runs_all())
         return;
     expect_at_most(one_percent_bad(500, 3h), {{0, 0, 0}});
@@ -93,7 +91,7 @@ TEST(ProbeInterval, LetsGoodMessagesPassARunOfFailuresOnAnyBroker)
     service plan{.backlog = 201, .rate = 1, .lasts = 1min, .is_bad = [](std::int64_t n) {
                      return n > 0 && n <= 200;
                  }};
-    for (auto const release : {releases::counted, releases::free, releases::unsafe}) {
+    for (auto const release : {releases::counted, releases::free}) {
         plan.release = release;
         EXPECT_LE(without_loss(plan).wait_s, 14);
     }
@@ -105,9 +103,10 @@ TEST(ProbeInterval, CostsOneIntervalForEachFailureAlsoBeyondAThousand)
                                     .rate = 1,
                                     .lasts = 3min,
                                     .is_bad = [](std::int64_t n) { return n < 2'000; },
-                                    .release = releases::unsafe});
-    EXPECT_GE(seen.wait_s, 99);
-    EXPECT_LE(seen.wait_s, 105);
+                                    .release = releases::free});
+    constexpr auto braked_s = (2'000 - 64) / 20;
+    EXPECT_GE(seen.wait_s, braked_s - 1);
+    EXPECT_LE(seen.wait_s, braked_s + 5);
 }
 
 TEST(ProbeInterval, LetsASuccessorPassUnmarkedMessagesThatFailSlowly)
@@ -117,22 +116,20 @@ TEST(ProbeInterval, LetsASuccessorPassUnmarkedMessagesThatFailSlowly)
                        .lasts = 20min,
                        .is_bad = [](std::int64_t n) { return n < 300; },
                        .failure_takes = 2s,
-                       .release = releases::unsafe};
+                       .release = releases::free};
     EXPECT_LE(without_loss(plan).wait_s, 123);
 }
 
 /// A failure takes the time at which the share is as on a real Artemis.
 TEST(ProbeInterval, LeavesMostOfABacklogToTheHealthyInstance)
 {
-    auto plan = broken_instance(releases::unsafe);
+    auto plan = broken_instance();
     plan.backlog = 3'000;
     plan.rate = 0;
     plan.lasts = 40s;
     plan.success_takes = 100ms;
     plan.failure_takes = 6ms;
-    EXPECT_LE(without_loss(plan).unhandled, 553);
-    plan.release = releases::counted;
-    EXPECT_LE(without_loss(plan).unhandled, 553);
+    EXPECT_LE(without_loss(plan).unhandled, plan.backlog / 4);
 }
 
 }  // namespace

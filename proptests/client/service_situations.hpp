@@ -87,11 +87,9 @@ inline service slow_failures(clock_time lasts)
             .failure_takes = 5s};
 }
 
-inline service broken_instance(releases release)
+inline service broken_instance()
 {
-    return {.is_down = [](attempt const& a) { return a.instance == 0; },
-            .instances = 2,
-            .release = release};
+    return {.is_down = [](attempt const& a) { return a.instance == 0; }, .instances = 2};
 }
 
 }  // namespace sluice::test::service_world

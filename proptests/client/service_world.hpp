@@ -1,7 +1,8 @@
-// Hours of a service in virtual time: the real policy, steady traffic and a queue without prefetch.
+// Hours of a service in virtual time: the real retry_queue, steady traffic and a queue without
+// prefetch.
 #pragma once
 
-#include "client/state/consumer_policy.hpp"
+#include "client/retries/retry_queue.hpp"
 
 #include <functional>
 #include <map>
@@ -12,7 +13,7 @@
 namespace sluice::test::service_world {
 
 using namespace std::chrono_literals;
-using client::detail::consumer_policy;
+using client::detail::retry_queue;
 using io::clock_time;
 
 struct attempt {
@@ -24,8 +25,8 @@ struct restart {
     clock_time at{};
     std::size_t instance = 0;
 };
-/// As on a quorum queue, the node and Artemis.
-enum class releases : std::uint8_t { counted, free, unsafe };
+/// What a stop's releases cost, as on a quorum queue and on Artemis.
+enum class releases : std::uint8_t { counted, free };
 
 struct service {
     std::int64_t backlog = 0;
@@ -55,10 +56,10 @@ public:
     /// @param delivery_limit 0: none
     world(service const& plan, std::uint32_t delivery_limit)
         : plan_{plan},
-          rules_{.concurrency = plan.workers},
+          rules_{.workers = plan.workers},
           delivery_limit_{delivery_limit},
           total_{plan.backlog + plan.rate * plan.lasts.count() / 1'000},
-          instances_(plan.instances, instance{consumer_policy{rules_}})
+          instances_(plan.instances, instance{retry_queue{rules_}})
     {
     }
 
@@ -84,17 +85,16 @@ public:
     }
 
 private:
-    using action = consumer_policy::action;
-    using slot = consumer_policy::slot;
+    using action = retry_queue::action;
+    using slot = retry_queue::slot;
     struct delivery {
         std::int64_t message = 0;
         std::uint32_t count = 0;
-        bool is_marked = false;
         bool fails = false;  ///< the running try
     };
     using try_end = std::pair<clock_time, slot>;
     struct instance {
-        consumer_policy policy;
+        retry_queue policy;
         clock_time starts_at{};
         bool wants_message = false;
         std::vector<std::optional<delivery>> taken{};
@@ -113,7 +113,7 @@ private:
     {
         if (now_ < of.starts_at)
             return of.starts_at;
-        auto next = of.policy.deadline(now_).value_or(clock_time::max());
+        auto next = of.policy.deadline(now_);
         if (!of.tries.empty())
             next = std::min(next, of.tries.top().first);
         return of.wants_message && fresh_ < total_ ? std::min(next, sent_at(fresh_)) : next;
@@ -139,34 +139,29 @@ private:
     }
     void replace(instance& old)
     {
-        for (auto& d : old.taken) {
-            if (!d)
-                continue;
-            d->is_marked = plan_.release != releases::unsafe;
-            requeue(d, plan_.release == releases::counted);
-        }
-        old = instance{consumer_policy{rules_}, now_ + 1s};
+        for (auto& d : old.taken)
+            if (d)
+                requeue(d, plan_.release == releases::counted);
+        old = instance{retry_queue{rules_}, now_ + 1s};
     }
 
     client::detail::message_identity identify(delivery const& d) const
     {
-        client::detail::message_identity out{.fingerprint = static_cast<std::uint64_t>(d.message),
-                                             .has_id = true,
-                                             .delivery_count = d.count};
-        out.came_before = d.count > 0 || d.is_marked;
-        out.is_releasable = d.count == 0 && plan_.release == releases::free;
-        return out;
+        return {.fingerprint = static_cast<std::uint64_t>(d.message),
+                .delivery_count = d.count,
+                .has_id = true,
+                .came_before = d.count > 0};
     }
 
     bool take_step(std::size_t index)
     {
         auto& c = instances_[index];
-        auto step = now_ < c.starts_at ? consumer_policy::step{} : c.policy.next(now_);
+        auto step = now_ < c.starts_at ? retry_queue::step{} : c.policy.next(now_);
         c.wants_message = step.what == action::take;
         if (auto const d = c.wants_message ? dequeue() : std::nullopt) {
             turn_ = index + 1;
-            consumer_policy::arrival facts{.size = plan_.size};
-            if (c.policy.needs_identity(false))
+            retry_queue::arrival facts{.size = plan_.size};
+            if (c.policy.needs_identity())
                 facts.identity = identify(*d);
             step = c.policy.on_arrival(facts, now_);
             c.taken.resize(std::max(c.taken.size(), step.message + 1));
@@ -195,15 +190,12 @@ private:
                 c.policy.on_success(message, now_);
                 continue;
             }
-            auto const ruling =
-                c.policy.on_failure(message, identify(*d), consumer_policy::custody::here, now_);
-            if (ruling.what == consumer_policy::verdict::release)
-                requeue(d, false);
+            c.policy.on_failure(message, identify(*d), client::detail::custody::here, now_);
         }
     }
 
     service const& plan_;
-    client::detail::consumer_rules rules_;
+    client::detail::retry_rules rules_;
     std::uint32_t delivery_limit_;
     std::int64_t total_;
     std::vector<instance> instances_;

@@ -1,4 +1,4 @@
-// What docs/guides/service.md and consumer.hpp promise about each try of one consumer.
+// What docs/guides/failures.md and consumer.hpp promise about each try of one consumer.
 #pragma once
 
 #include "forms/consumer_jobs.hpp"
@@ -51,11 +51,8 @@ public:
 
 private:
     bool is_undisturbed() const { return queue_.is_exact() && !queue_.is_shared; }
-    bool may_be_slowed() const { return outage_.size() > 1; }
     bool follows_in_group(job const& j) const;
-    bool may_have_failed_elsewhere(job const& j) const;
-    bool may_be_past_retry_for(job const& j) const;
-    std::size_t failed_elsewhere_max() const;
+    std::size_t counted_as_retries_max() const;
     void check_order(job const& j);
     void check_retry(job const& j, failed_job const& past, client::delivery const& d) const;
     void check_backoff(job const& j, failed_job const& past) const;
@@ -66,28 +63,24 @@ private:
     client::consumer_options const options_;
     duty working_{world_, "A free worker takes a new message at once"};
     std::map<unsigned, failed_job> failed_;
-    /// The latest failure of each message, until the consumer has certainly seen a later success.
-    std::map<unsigned, stopwatch> outage_;
-    std::size_t stored_while_slowed_ = 0;    // after a return or rollback
-    std::optional<unsigned> may_stay_away_;  // rolled back by the latest try, and about to expire
-    std::size_t stored_while_away_ = 0;
+    /// Since the first failure after which the consumer has certainly seen no success.
+    std::optional<stopwatch> run_;
+    unsigned run_length_ = 0;  // the first tries that have failed since then
+    std::size_t stored_during_a_run_ = 0;
     unsigned running_ = 0;
     unsigned events_ = 0;
     unsigned failed_tries_ = 0;
     unsigned successes_ = 0;
-    unsigned returns_ = 0;            // and rollbacks, of all messages
-    unsigned failures_in_a_row_ = 0;  // of different messages, at most
-    unsigned given_up_in_a_row_ = 0;
+    unsigned returns_ = 0;  // and rollbacks, of all messages
     stopwatch latest_failure_;
     stopwatch has_free_worker_;
     std::optional<stopwatch> halted_;
     std::optional<stopwatch> lost_;
-    std::optional<stopwatch> given_up_;
-    std::optional<stopwatch> first_return_;  // or rollback
     unsigned starts_after_halt_ = 0;
     bool is_stopped_ = false;
     bool may_have_set_aside_ = false;
     bool has_returned_ = false;
+    bool may_search_in_vain_ = false;  // a message that was rolled back can expire at the broker
     bool has_settled_and_thrown_ = false;
     bool has_failed_slowly_ = false;
 };

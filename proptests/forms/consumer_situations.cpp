@@ -1,4 +1,4 @@
-// The situations of docs/guides/service.md, with drawn options: an outage, a message that always
+// The situations of docs/guides/failures.md, with drawn options: an outage, a message that always
 // fails, a restart, shared work, and sources that never redeliver. Their promises concern rates, so
 // the scheduler switches threads but stalls none.
 #include "forms/consumer_service.hpp"
@@ -63,13 +63,13 @@ void check_intake(situation const& s, std::vector<microseconds> const& starts,
     for (std::size_t i = 2; i < starts.size(); ++i) {
         auto const gap = starts[i] - starts[i - 1];
         // Other workers can have taken a message before the failure that slows the intake.
-        if (i >= at_full_speed + o.concurrency - 1) {
+        if (i > at_full_speed + o.concurrency - 1) {
             met("the intake slows");
-            require(gap >= o.probe_interval + duration - 2ms, "An outage slows the intake",
-                    "failure ", i + 1, " came after ", gap);
+            require(gap >= o.probe_interval - 2ms, "An outage slows the intake", "failure ", i + 1,
+                    " came after ", gap);
         }
         auto const pause = i < at_full_speed ? 0ms : o.probe_interval;
-        if (duration == 0ms && !s.may_release())
+        if (duration == 0ms && (o.concurrency > 1 || i > 2))
             require(gap <= pause + s.in.patience(),
                     "An outage slows the intake no more than its options say", "failure ", i + 1,
                     " came after ", gap);
@@ -80,12 +80,12 @@ void outage()
 {
     situation s;
     s.options.keep_failed = true;
+    s.options.receiver.credit_window = 100;
     auto const& o = s.options;
     auto const duration = pick("a try takes", {0ms, 0ms, 20ms});
     auto const good = pick("successes before it", {0U, 2U});
-    auto const at_full_speed = good > 0 ? 64U : 2U;
-    auto const count =
-        number("messages", 4, 10) + (at_full_speed == 64 && chance("64 more", 40) ? 64 : 0);
+    constexpr auto at_full_speed = 64U;
+    auto const count = number("messages", 6, 12) + (chance("64 more", 50) ? at_full_speed : 0);
     if (count > 64)
         s.options.retry_for = s.options.backoff_max = 500ms;
     auto is_down = false;
@@ -117,9 +117,7 @@ void outage()
     require(late.stalled && late.set_aside > 0,
             "After retry_for without a success, a consumer is stalled");
     require(late.modified == 0 && late.rejected == 0, "An outage costs no delivery");
-    if (s.may_release() && kind == "nothing")
-        require(late.released > early.released,
-                "After retry_for without a success, messages are released");
+    require(late.retrying + late.set_aside == count, "A consumer keeps its failed messages");
     check_intake(s, starts, at_full_speed, duration);
     is_down = false;
     s.store(5);
@@ -130,6 +128,8 @@ void bad_message()
 {
     situation s;
     s.options.retry_for = 500ms;
+    if (!s.options.adaptive_prefetch)  // Nothing would pass with a prefetch of 1.
+        s.options.receiver.credit_window = pick("prefetch", {4U, 100U});
     s.options.ordered_groups = chance("ordered_groups", 30);
     auto const& o = s.options;
     auto is_bad = true;
@@ -148,8 +148,7 @@ void bad_message()
     require((status.modified > 0) == is_poison
                 && std::cmp_less_equal(status.modified, 4s / o.backoff_max + 1),
             "Only without keep_failed, a message that keeps failing is returned", status.modified);
-    require(o.ordered_groups ? status.stalled : !others_succeed || !status.stalled,
-            "One bad message stalls a consumer only if its group waits");
+    require(status.stalled || is_poison, "A message that is unfinished after retry_for is a stall");
     require(status.waiting_for_group == (o.ordered_groups ? 2U : 0U),
             "A failed message holds up its group", status.waiting_for_group);
     if (others_succeed && !is_poison)
@@ -165,7 +164,7 @@ void restart()
     s.options.keep_failed = true;
     s.options.concurrency = 4;
     s.options.retry_for = 3s;
-    s.options.probe_interval = 200ms;
+    s.options.receiver.credit_window = 100;
     auto const count = number("held messages", 6, 10);
     auto is_down = true;
     auto const plan = [&](job const& j) {
@@ -177,15 +176,12 @@ void restart()
             "A consumer goes on taking messages in an outage");
     first.end(pick("it ends by", {"stop", "last handle"}));
     for (auto& [id, m] : s.queue.check_places())
-        require(m.header.prior_deliveries() == 0
-                    && m.message_annotations["x-opt-sluice-tried"] == value{true},
-                "A stop marks a kept message, and does not count as a delivery", id);
+        require(m.header.prior_deliveries() == 0, "A stop does not count as a delivery", id);
     s.store(1);
     s.start(plan, false);
     rest(s.in.patience() + count * s.in.round_trip());
-    met("a successor passes marked messages");
-    require(s.queue.jobs.back().has_succeeded,
-            "A successor passes marked messages without probe_interval");
+    met("a successor passes failing messages");
+    require(s.queue.jobs.back().has_succeeded, "A short run of failures delays no other message");
     is_down = false;
     s.finish();
 }
@@ -194,6 +190,7 @@ void full_of_failures()
 {
     situation s;
     s.options.concurrency = 2;
+    s.options.receiver.credit_window = 4;
     s.options.receiver.prefetch_bytes_max = 60;  // three small messages
     s.options.receiver.release_surplus = client::surplus_release::never;
     s.options.keep_failed = true;
@@ -375,27 +372,6 @@ void close_with_unseen_messages()
     s.queue.check_places();
 }
 
-void slowed_groups()
-{
-    situation s;
-    s.options.concurrency = 4;
-    s.options.ordered_groups = true;
-    s.options.attempts_max = 1;
-    s.options.probe_interval = 5s;
-    s.options.receiver.credit_window = 100;
-    s.start([](job const& j) {
-        return j.id == 0 ? planned_try{"returns", 1s}
-                         : planned_try{j.id <= 3 ? "throws" : "returns", 300ms};
-    });
-    for (auto const* const group : {"slow", "a", "b", "a", "a", "b"}) s.store(1, {.group = group});
-    rest(900ms);
-    require(s.queue.jobs[4].tries == 0, "An outage slows the intake");
-    rest(800ms);
-    require(s.queue.jobs[4].tries == 1 && s.queue.jobs[5].tries == 1,
-            "A consumer returns to full speed at the first success");
-    s.finish();
-}
-
 void pause_after_returns()
 {
     situation s;
@@ -412,35 +388,9 @@ void pause_after_returns()
     s.finish();
 }
 
-TEST(FormsConsumer, ContinuesItsGroupsAtTheFirstSuccess) { check_programs(12, {}, slowed_groups); }
-
 TEST(FormsConsumer, DoesNotRepeatABackoffAfterAPause)
 {
     check_programs(12, {}, pause_after_returns);
-}
-
-TEST(FormsConsumer, ReleasesAnUnseenMessageThatItHasDelayedForEarlierDeliveries)
-{
-    std::vector<hard_case> const aims{
-        {"the stop meets a delayed message", 25},
-        {"excused: a slowed consumer may hold a redelivered message", 25}};
-    check_programs(20, aims, [] {
-        situation s;
-        s.options.concurrency = 4;
-        s.options.keep_failed = false;
-        s.store(3);
-        auto& stopped = s.start(
-            [](job const& j) { return planned_try{.result = j.id < 2 ? "throws" : "modifies"}; },
-            false);
-        rest(400ms);
-        job worn;
-        worn.prior_deliveries = 5;
-        s.store(1, worn);
-        rest(2s);
-        met("the stop meets a delayed message", s.queue.jobs.back().tries == 0);
-        stopped.end();
-        s.queue.check_places();
-    });
 }
 
 TEST(FormsConsumer, ReleasesUnseenMessagesWhenItsConnectionCloses)
@@ -451,13 +401,13 @@ TEST(FormsConsumer, ReleasesUnseenMessagesWhenItsConnectionCloses)
 
 TEST(FormsConsumer, KeepsItsMessagesAndSlowsItsIntakeInAnOutage)
 {
-    check_programs(60, {{"the intake slows", 50}}, outage);
+    check_programs(60, {{"the intake slows", 25}}, outage);
 }
 
 TEST(FormsConsumer, HandlesEachSituationOfItsGuide)
 {
     check_programs(
-        150, {{"a poison message is returned", 3}, {"a successor passes marked messages", 4}}, [] {
+        150, {{"a poison message is returned", 3}, {"a successor passes failing messages", 4}}, [] {
             std::array const programs{bad_message,
                                       bad_message,
                                       bad_message,

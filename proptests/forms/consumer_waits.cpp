@@ -109,22 +109,26 @@ void backoff()
 
 void give_up_in_an_outage()
 {
-    constexpr unsigned count = 40;
+    constexpr unsigned count = 110;
     auto is_down = true;
     scene s;
-    s.options.attempts_max = pick("attempts_max", {1U, 3U});
+    s.options.attempts_max = 1;
+    s.options.probe_interval = 1s;
     for (unsigned id = 0; id < count; ++id) s.store(id);
     s.start([&](unsigned, client::delivery const&) { return !is_down; });
-    sleep(20s);
+    require(eventually([&] { return s.length("dead") >= 64; }),
+            "A rejection is carried out at once");
+    sleep(2s);
     auto const early = s.length("dead");
     auto const event = pick("event", {"a cut", "a success", "a stop"});
-    met(text("the pace of rejections meets ", event));
+    met(text("the brake meets ", event));
     if (event == "a cut")
         s.w.cut(100ms);
-    sleep(20s);
+    stopwatch const braking;
+    sleep(10s);
     auto const late = s.length("dead");
-    require(early <= 20 && late > early && late - early <= 4 + s.options.concurrency,
-            "While nothing succeeds, one message in 5 s is given up", early, ", then ", late);
+    require(late > early && std::cmp_less_equal(late - early, braking.elapsed() / 1s + 2),
+            "Under the brake, each probe_interval starts one new message", early, ", then ", late);
     if (event == "a stop")
         return s.stop();
     is_down = false;
@@ -187,7 +191,7 @@ TEST(FormsConsumer, HoldsMessagesBackAsEachSituationRequires)
         {{"a backoff meets an outage", 2},
          {"a backoff meets an expiry", 2},
          {"a backoff meets a stop", 2},
-         {"the pace of rejections meets a cut", 1},
+         {"the brake meets a cut", 1},
          {"a group fills the look-ahead", 2},
          {"a message fails while another is set aside", 2}},
         [] {

@@ -319,9 +319,11 @@ bool core::skip_obsolete(seat& s)
     while (!s.waiting.empty()) {
         auto& it = *s.waiting.front();
         auto const is = world_.validity_of(it);
-        if (is != validity::stale && !(it.repeated && world_.answered(it))
-            && (is == validity::away || world_.screen(it)))
+        if (is != validity::stale && !(it.repeated && world_.answered(it))) {
+            if (is == validity::valid)
+                world_.on_next(it);
             return is == validity::valid;
+        }
         finish(it);
         s.waiting.pop_front();
         grant(s);

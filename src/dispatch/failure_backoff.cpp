@@ -57,7 +57,7 @@ std::optional<consumer_id> failure_backoff::take_due(time_point now) noexcept
     if (due == paused_.end())
         return std::nullopt;
     if (now >= last_call_ + delays_.max)  // No listener wants the time that the retries owe.
-        share_ = client::detail::retry_share{delays_.max};
+        share_ = retry_share{delays_.max};
     return paused_.extract(due).key();
 }
 

@@ -1,7 +1,8 @@
 // How long each consumer pauses after its listener has failed.
 #pragma once
 
-#include "client/state/failing_message.hpp"
+#include "client/retries/retry_rules.hpp"
+#include "dispatch/retry_share.hpp"
 
 #include <sluice/dispatch/detail/core.hpp>
 
@@ -54,7 +55,7 @@ private:
     time_point end_of(pause const& p) const noexcept;
 
     client::detail::retry_pause delays_;
-    client::detail::retry_share share_;
+    retry_share share_;
     time_point last_call_{};
     /// How often each consumer's listener has failed in a row.
     std::map<consumer_id, std::uint64_t> streaks_;

@@ -127,7 +127,6 @@ runner::runner(client::session session, dispatcher_options options, client::tran
           connection_of(session_).container().make_library_completions())},
       core_{*this, core_options(options_, session_)},
       backoff_{options_.failure_backoff_max},
-      returns_{options_.failure_backoff_max + std::chrono::minutes{1}},
       transaction_{std::move(first)}
 {
 }

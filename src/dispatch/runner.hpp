@@ -5,7 +5,6 @@
 #include "client/driver/receiving/give_back.hpp"
 #include "dispatch/arrival_queue.hpp"
 #include "dispatch/failure_backoff.hpp"
-#include "dispatch/return_records.hpp"
 
 #include <sluice/client/session.hpp>
 #include <sluice/dispatch/detail/core.hpp>
@@ -53,7 +52,7 @@ struct message final : item {
     client::delivery what{};
     std::shared_ptr<place> from{};
     std::shared_ptr<place> called{};  // a former `from`, whose listener may be running
-    std::uint64_t failures = 0;       // in this dispatcher, also of its earlier deliveries
+    std::uint32_t failures = 0;       // in this dispatcher, also of its earlier deliveries
     time_point::duration took{};      // by its listener's latest call; see runner::has_failed_
     bool is_seen = false;
     bool is_returned = false;  // to the peer, by the dispatcher or by a rollback
@@ -131,7 +130,7 @@ private:
     bool answered(item const& it) const override;
     bool answered_in_transaction(item const& it) const override;
     bool outlasts_detach(item const& it) const override;
-    bool screen(item& it) override;
+    void on_next(item& it) override;
     validity validity_of(item const& it) const override;
     std::uint64_t fingerprint(item const& it) const override;
     void reassign(item& it) override;
@@ -148,7 +147,6 @@ private:
     /// @param thrown the end of the sentence "the listener threw", if it did
     void after_listener(message& m, std::optional<std::string> const& thrown);
     void note_rejection(message& m);
-    void remember(message const& m, bool as_rejected);
     void on_leaving(message& m) noexcept;
     void review_stalls();
     void end_stall(consumer_id id);
@@ -238,7 +236,7 @@ private:
     message* last_received_ = nullptr;  // a rollback from outside the listeners is its failure
     core core_;
     failure_backoff backoff_;
-    return_records returns_;
+    client::detail::failure_memory returned_{8'192};
     std::set<consumer_id> failing_;  // registered, and without progress since a failure
     bool has_failed_ = false;        // Before a listener's first failure, no call is timed.
     clock::duration discarded_{};    // work_at_risk() before the running listener's requests

@@ -1,5 +1,4 @@
 // Messages that fail or are rejected: their count, their consumer's pause, and the signals of both.
-#include "client/state/returned_messages.hpp"
 #include "dispatch/runner.hpp"
 
 #include <algorithm>
@@ -9,14 +8,14 @@ namespace {
 
 using client::detail::delivery_core;
 
-std::uint32_t count_by_peer(message const& m)
+/// Each consumer has its own count of a message.
+client::detail::message_identity identify(message const& m)
 {
-    return m.what.attempts() - delivery_core::of(m.what).local_failures.load();
-}
-
-return_records::key key_of(message const& m)
-{
-    return {m.to, client::detail::fingerprint_of(m.what.body(), false)};
+    constexpr std::uint64_t odd_multiplier = 0x9e37'79b9'7f4a'7c15;
+    auto const peer = client::detail::profile_of(delivery_core::of(m.what).link->core().remote());
+    auto identity = client::detail::identity_of(m.what.body(), peer);
+    identity.fingerprint += m.to * odd_multiplier;
+    return identity;
 }
 
 /// A rollback can still undo an outcome in the open transaction.
@@ -25,17 +24,6 @@ bool has_ended(message const& m) { return m.settled || (m.what.answered() && !m.
 bool is_rejected(message const& m)
 {
     return delivery_core::of(m.what).stated == client::outcome_kind::rejected;
-}
-
-bool redelivers_rejected(message const& m)
-{
-    return delivery_core::of(m.what).link->source().profile().redelivers_rejected;
-}
-
-void warn(message const& m, char const* topic, std::string const& text)
-{
-    auto const& held = delivery_core::of(m.what);
-    held.link->warn(topic, ", message " + held.label() + ": " + text);
 }
 
 }  // namespace
@@ -62,13 +50,12 @@ void runner::count_failure(message& m, std::string_view cause)
     ++held.local_failures;
     if (core_.knows(m.to))
         failing_.insert(m.to);
-    if (!client::detail::is_reported(++m.failures))
-        return;
-    auto const source = held.link->refers_to();
-    auto const label = held.label();
-    client::detail::failure_report const report{
-        .source = source, .label = label, .tries = held.attempts(), .cause = cause};
-    session_.log(client::log_level::warning, "dispatcher retries", report.line());
+    if (client::detail::is_reported(++m.failures))
+        held.link->log().on_failure({.label = held.label(),
+                                     .failures = m.failures,
+                                     .tries = held.attempts(),
+                                     .cause = cause},
+                                    io::read_clock());
 }
 
 void runner::before_request(request_kind kind)
@@ -94,8 +81,10 @@ void runner::after_listener(message& m, std::optional<std::string> const& thrown
                                 : "the listener rolled back, or its commit failed");
     } else {
         if (thrown && !options_.on_exception)
-            warn(m, "listener exceptions",
-                 "the listener threw" + *thrown + "; the message is already settled");
+            delivery_core::of(m.what).link->warn("listener exceptions",
+                                                 ", message " + delivery_core::of(m.what).label()
+                                                     + ": the listener threw" + *thrown
+                                                     + "; the message is already settled");
         if (m.failures > 0)
             end_stall(m.to);
     }
@@ -126,23 +115,10 @@ void runner::note_rejection(message& m)
 {
     if (!is_rejected(m) || std::exchange(m.is_rejection_noted, true))
         return;
-    warn(m, "rejected messages",
-         redelivers_rejected(m) ? "it is rejected, but this broker redelivers it until the queue's "
-                                  "maximumDeliveryAttempts, or forever if that is not set"
-                                : "it is rejected");
-    if (!delivery_core::of(m.what).has_transaction)
-        remember(m, true);
-}
-
-void runner::remember(message const& m, bool as_rejected)
-{
-    if (!as_rejected || redelivers_rejected(m))
-        returns_.remember(key_of(m),
-                          {.delivery_count = count_by_peer(m),
-                           .attempts = m.what.attempts(),
-                           .failures = m.failures,
-                           .is_rejected = as_rejected},
-                          clock::now());
+    auto const& held = delivery_core::of(m.what);
+    held.link->log().on_rejection(held.label(), "the program called reject()",
+                                  held.link->source().profile().redelivers_rejected,
+                                  io::read_clock());
 }
 
 void runner::on_leaving(message& m) noexcept
@@ -154,34 +130,26 @@ try {
     note_rejection(m);
     if (!has_ended(m)) {
         if (m.failures > 0)
-            remember(m, false);
+            returned_.remember(identify(m), {.attempts = m.what.attempts(), .failures = m.failures},
+                               io::read_clock());
         return;
     }
     auto const in_transaction = delivery_core::of(m.what).has_transaction.load();
     if (in_transaction && !m.over && core_.at() == service::idle)
         return;  // It leaves before the end of its transaction.
-    if (in_transaction && is_rejected(m))
-        remember(m, true);
     end_stall(m.to);
 } catch (std::bad_alloc const&) {  // Its next delivery counts as a new message.
 }
 
-bool runner::screen(item& it)
+void runner::on_next(item& it)
 {
     auto& m = static_cast<message&>(it);
-    if (returns_.empty() || m.is_seen || m.failures > 0 || m.settled) [[likely]]
-        return true;
-    auto const count = count_by_peer(m);
-    auto const past = returns_.recall(key_of(m), count, clock::now());
-    if (!past)
-        return true;
-    if (past->is_rejected) {
-        std::ignore = m.what.try_reject();
-        return false;
+    if (returned_.empty() || m.is_seen || m.failures > 0 || m.settled) [[likely]]
+        return;
+    if (auto const past = returned_.recall(identify(m), io::read_clock())) {
+        m.failures = past->failures;
+        delivery_core::of(m.what).raise_attempts_to(past->attempts);
     }
-    m.failures = past->failures;
-    delivery_core::of(m.what).local_failures = past->attempts - std::min(past->attempts, count);
-    return true;
 }
 
 // ---- receiver_counters::stalled
@@ -194,14 +162,15 @@ void runner::review_stalls()
     for (auto const id : failing_) {
         auto const holds_up = core_.waiting(id) > (core_.credit(id) > 0 ? 1U : 0U);
         if (holds_up || !backoff_.is_paused(id))
-            client::detail::receiver_core::of(link_of(id)).set_stalled(holds_up);
+            client::detail::receiver_core::of(link_of(id))
+                .set_stalls_at(holds_up ? io::clock_time{} : client::detail::never_due);
     }
 }
 
 void runner::end_stall(consumer_id id)
 {
     if (!failing_.empty() && failing_.erase(id) > 0)
-        client::detail::receiver_core::of(link_of(id)).set_stalled(false);
+        client::detail::receiver_core::of(link_of(id)).set_stalls_at(client::detail::never_due);
 }
 
 }  // namespace sluice::dispatch::detail

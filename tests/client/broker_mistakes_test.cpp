@@ -621,6 +621,20 @@ TEST(WithdrawnDeliveries, AreSettledAndNotHandedOutAndThoseInUseBecomeStale)
     EXPECT_EQ(from.receive(10s).id(), delivery_number{4});
 }
 
+/// The queue serves the link again only after that.
+TEST(WithdrawnDeliveries, AreFollowedByAFlowAlthoughTheLinkHasCredit)
+{
+    product_rig rig{"RabbitMQ"};
+    auto const from = rig.receiver({.credit_window = 100});
+    rig.peer.skip_to<flow>();
+    rig.peer.deliver(0, data_message("old"));
+    auto const in_use = from.receive(10s);
+    auto const taken_back = encoded(delivery_state{released{}});
+    rig.peer.send(disposition{.role = role::sender, .state = {taken_back}});
+    rig.peer.expect<disposition>();
+    EXPECT_GE(rig.peer.expect<flow>()->link_credit, 99U);
+}
+
 TEST(WithdrawnDeliveries, CostNoManualCredit)
 {
     product_rig rig{"RabbitMQ"};

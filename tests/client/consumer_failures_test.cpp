@@ -1,5 +1,4 @@
 // A consumer among poison messages, outages, groups and other consumers.
-#include "client/state/failure_memory.hpp"
 #include "support/delay_relay.hpp"
 #include "support/node_rig.hpp"
 
@@ -26,15 +25,15 @@ void fail_if(bool condition)
 struct ConsumerFailures : testing::Test, node_rig {
     ConsumerFailures() : node_rig{{.handler_threads_max = 6}} {}
 
-    /// @param has_groups four in a row have the same of three groups
-    void fill_orders(int count, std::size_t padding = 0, bool has_groups = false) const
+    /// Four in a row have the same group.
+    void fill_orders(int count, std::size_t padding = 0, int groups = 0) const
     {
         auto const to = session.open_sender("q");
         for (int i = 0; i < count; ++i) {
             message m{std::to_string(i) + std::string(padding, ' ')};
             m.properties.message_id = "order-" + std::to_string(i) + ".";
-            if (has_groups)
-                m.properties.group_id = std::to_string(i / 4 % 3);
+            if (groups > 0)
+                m.properties.group_id = std::to_string(i / 4 % groups);
             to.send(m).or_throw();
         }
     }
@@ -161,10 +160,10 @@ TEST_F(ConsumerFailures, ARollbackIsFollowedByABackoff)
     EXPECT_EQ(length("dead"), 0u);
 }
 
-TEST_F(ConsumerFailures, OneWorkerKeepsTheOrderAcrossRollbacksWithAnyPrefetch)
+TEST_F(ConsumerFailures, AGroupOrAPrefetchOfOneKeepsTheOrderAcrossRollbacks)
 {
     for (auto const window : {0u, 1u, 10u}) {
-        fill_orders(40);
+        fill_orders(40, 0, window == 1 ? 0 : 1);
         client::consumer_options options{.adaptive_prefetch = window == 0};
         options.receiver.credit_window = window;
         std::vector<int> handled;
@@ -216,7 +215,7 @@ TEST_F(ConsumerFailures, EveryRejectionIsLoggedWithItsIdAfterExactlyItsAttempts)
 
 TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
 {
-    fill_orders(24, 0, true);
+    fill_orders(24, 0, 3);
     std::array<std::vector<int>, 3> handled;
     auto const handle = [&](delivery const& d) {
         fail_if(number(d) == 1 && down);
@@ -225,7 +224,7 @@ TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
     auto const consuming =
         connection.consume("q", handle, {.concurrency = 4, .retry_for = 0ms, .backoff_max = 2ms});
     EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 17; }));
-    EXPECT_THAT(log.wait_for("group is stalled"), HasSubstr("order-1."));
+    EXPECT_THAT(log.wait_for("its group waits"), HasSubstr("order-1."));
     EXPECT_EQ(consuming.status().waiting_for_group, 6u);
     down = false;
     finish(consuming);
@@ -235,7 +234,7 @@ TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
 
 TEST_F(ConsumerFailures, WithoutOrderedGroupsAGroupRunsInParallel)
 {
-    fill_orders(24, 0, true);
+    fill_orders(24, 0, 3);
     std::latch both{2};
     auto const handle = [&](delivery const& d) {
         if (number(d) < 2)
@@ -280,7 +279,8 @@ TEST_F(ConsumerFailures, ABrokenInstanceLeavesUntriedMessagesToOthers)
                                         {.concurrency = 2});
     EXPECT_TRUE(eventually([&] { return broken.status().failed_tries > 0; }));
     auto const healthy = connection.consume("q", [](delivery const&) {});
-    EXPECT_TRUE(eventually([&] { return length("q") <= 30; }));
+    EXPECT_TRUE(eventually([&] { return length("q") <= broken.status().retrying + 3; }));
+    EXPECT_LE(length("q"), 250u);
     EXPECT_EQ(broken.status().modified, 0u);
     distant.close();
 }
@@ -304,23 +304,6 @@ TEST_F(ConsumerFailures, BusyConsumersLeaveAThreadToAnother)
     EXPECT_TRUE(eventually([&] { return third.status().accepted == 1; }));
     EXPECT_THAT(log.wait_for("take turns"), HasSubstr("handler_threads_max"));
     for (auto const& each : busy) each.stop();
-}
-
-TEST(ConsumerMemory, GivesAttemptsOnlyToTheMessageThatMadeThem)
-{
-    using client::detail::message_identity;
-    auto const attempts = [](message_identity const& arrived) {
-        client::detail::failure_memory memory{1};
-        memory.remember({.fingerprint = 6}, {.attempts = 5});
-        memory.remember({.fingerprint = 7, .delivery_count = 1}, {.attempts = 5});
-        return memory.recall(arrived).value_or(client::detail::failure_history{}).attempts;
-    };
-    EXPECT_EQ(attempts({.fingerprint = 7, .has_id = true, .delivery_count = 1}), 5u);
-    EXPECT_EQ(attempts({.fingerprint = 7, .delivery_count = 2}), 5u);
-    EXPECT_EQ(attempts({.fingerprint = 7, .delivery_count = 1}), 0u);
-    EXPECT_EQ(attempts({.fingerprint = 7, .has_id = true}), 0u);
-    EXPECT_EQ(attempts({.fingerprint = 7, .delivery_count = 2, .redelivered = false}), 0u);
-    EXPECT_EQ(attempts({.fingerprint = 6, .has_id = true}), 0u);
 }
 
 }  // namespace

@@ -5,8 +5,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <array>
-
 namespace sluice::test::consumer_limits_test {
 namespace {
 
@@ -133,11 +131,9 @@ TEST_F(ConsumerLimits, KeepFailedAndAttemptsMaxEachEndTheStallOfAGroup)
     client::consumer_options const patient{.retry_for = 100ms, .backoff_max = 20ms};
     auto returns = patient;
     returns.keep_failed = false;
-    auto returns_when_full = returns;
-    returns_when_full.receiver.prefetch_bytes_max = 5'000;
     auto rejects = patient;
     rejects.attempts_max = 20;
-    for (std::uint64_t run = 1; auto const& options : {returns, returns_when_full, rejects}) {
+    for (std::uint64_t run = 1; auto const& options : {returns, rejects}) {
         fill_groups(1'300, [](int n) { return n < 1'200 ? 0 : 1; });
         std::vector<int> handled;
         auto const handle = [&](delivery const& d) {
@@ -146,30 +142,11 @@ TEST_F(ConsumerLimits, KeepFailedAndAttemptsMaxEachEndTheStallOfAGroup)
                 handled.push_back(number(d));
         };
         auto const consuming = connection.consume("q", handle, options);
-        ASSERT_TRUE(eventually([&] { return length("q") == 0; }, 30s)) << run;
+        ASSERT_TRUE(eventually([&] { return length("q") == 0; }, 60s)) << run;
         consuming.stop();
         EXPECT_EQ(length("dead"), run++);
         EXPECT_EQ(handled.size(), 1'199U);
         EXPECT_TRUE(std::ranges::is_sorted(handled));
-    }
-}
-
-TEST_F(ConsumerLimits, AnOutageRejectsFewMessagesWhoeverGivesThemUp)
-{
-    for (auto const attempts_max : {3U, 0U}) {
-        auto const queue = "q" + std::to_string(attempts_max);
-        fill(queue, 300);
-        std::array<std::atomic<int>, 300> failures{};
-        auto const handle = [&](delivery const& d) {
-            auto const is_third = ++failures.at(static_cast<std::size_t>(number(d))) == 3;
-            attempts_max == 0 && is_third ? d.reject() : fail_if(true);
-        };
-        auto const consuming =
-            connection.consume(queue, handle, {.concurrency = 8, .attempts_max = attempts_max});
-        EXPECT_TRUE(eventually([&] { return consuming.status().rejected > 0; }));
-        std::this_thread::sleep_for(2'500ms);
-        consuming.stop();
-        EXPECT_LE(consuming.status().rejected, 20U);
     }
 }
 

@@ -75,26 +75,10 @@ TEST_F(ConsumerService, KeepsMoreThanAThousandFailedMessagesThroughAPartialOutag
     EXPECT_EQ(consuming.status().modified, 0u);
 }
 
-TEST_F(ConsumerService, ASuccessorPassesWhatItsPredecessorHeld)
-{
-    limit_deliveries(1);
-    fill("q", 120);
-    // After a few new failures in a row, it would wait for hours.
-    client::consumer_options const options{
-        .retry_for = 0ms, .backoff_max = 1h, .probe_interval = 1h};
-    for (auto const good : {60u, 1u, 1u}) {
-        auto const consuming = fail_every_second(options);
-        await_accepted(consuming, good);
-        consuming.stop();
-        session.open_sender("q").send("1").or_throw();
-    }
-    EXPECT_EQ(length("q"), 61u);
-}
-
 TEST_F(ConsumerService, TakesOneMessageForEachProbeIntervalInARunOfFailures)
 {
-    fill("q", 41);
-    auto const handle = [](delivery const& d) { fail_if(number(d) < 40); };
+    fill("q", 105);
+    auto const handle = [](delivery const& d) { fail_if(number(d) < 104); };
     EXPECT_THAT(get(in_background([&] {
                     std::ignore = connection.consume("q", handle, {.probe_interval = 0ms});
                 })).what,
@@ -248,7 +232,7 @@ TEST_F(ConsumerService, AGroupKeepsItsOrderIfTheRedeliveryOvertakesItsHandler)
     }
 }
 
-TEST_F(ConsumerService, IsStalledOnlyWhenNothingHasSucceededForTheRetryTime)
+TEST_F(ConsumerService, IsStalledOnlyWhileAMessageIsUnfinishedAfterTheRetryTime)
 {
     fill("q", 3);
     auto const patient = fail_every_second({.retry_for = 1h, .backoff_max = 1ms});

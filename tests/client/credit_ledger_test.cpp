@@ -329,7 +329,7 @@ TEST(CreditLedger, EachExemptionHasItsOwnLimit)
     };
     EXPECT_EQ(count_allowed(exemption::unseen), 0U);
     EXPECT_EQ(count_allowed(exemption::kept), 1'024U);
-    EXPECT_EQ(count_allowed(exemption::refused), 1'024U);
+    EXPECT_EQ(count_allowed(exemption::refused), 65'536U);
     EXPECT_EQ(count_allowed(exemption::retried), 65'536U);
     auto one = exemption::kept;
     EXPECT_FALSE(ledger.exempt(one, exemption::refused));

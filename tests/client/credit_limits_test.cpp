@@ -96,11 +96,15 @@ TEST(AdaptiveReceiver, RequestsNothingForADrainAtItsLimitOfFailedMessages)
     broker.await_credit();
     EXPECT_THROW(
         {
-            auto const d = broker.receive();
+            auto const first = broker.receive();
+            auto second = broker.from.async_receive(patience, use_future);
+            broker.await_credit();
+            broker.deliver(data_message("job"));
+            auto const other = get(second);
             throw work_failure{};
         },
         work_failure);
-    auto const kept = broker.from.receive(patience);
+    auto const kept = std::pair{broker.from.receive(patience), broker.from.receive(patience)};
     if (broker.credit() > 0)  // It was granted before the failure.
         broker.receive().accept();
     auto const draining = broker.from.async_drain(use_future);

@@ -93,6 +93,15 @@ TEST_F(FailedWork, LetsGoodMessagesPassWhenItFillsThePrefetch)
     EXPECT_EQ(from.counters().messages, 60U);
 }
 
+TEST_F(FailedWork, IsNotPassedWithAPrefetchOfOne)
+{
+    fill("q", 2);
+    auto const from = session.open_receiver("q", quick_retries(1));
+    for (int i = 0; i < 10; ++i) fail(from.receive(10s));
+    EXPECT_EQ(from.counters().messages, 1U);
+    for (int i = 0; i < 2; ++i) from.receive(10s).accept();
+}
+
 TEST_F(FailedWork, StallsAtItsLimitAndLogsTheRemedy)
 {
     auto by_size = quick_retries(2);
@@ -101,7 +110,7 @@ TEST_F(FailedWork, StallsAtItsLimitAndLogsTheRemedy)
     manual.prefetch_bytes_max = 1;
     auto adapting = adaptive();
     adapting.prefetch_bytes_max = 1;
-    for (int run = 0; auto const& options : {quick_retries(1), by_size, manual, adapting}) {
+    for (int run = 0; auto const& options : {by_size, manual, adapting}) {
         auto const queue = "q" + std::to_string(run++);
         fill(queue, 20);
         auto const from = session.open_receiver(queue, options);

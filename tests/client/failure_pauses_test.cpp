@@ -1,5 +1,4 @@
 // What the broker and the application see of a delivery that fails, or that the client returns.
-#include "client/api/reply_route.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/receiving/give_back.hpp"
 #include "support/scripted_broker.hpp"
@@ -85,29 +84,6 @@ TEST(FailedDelivery, NeedsNewManualCreditIfItWasAlreadyStale)
     broker.receive().accept();
     EXPECT_EQ(broker.seen(), "0 accepted");
     EXPECT_EQ(broker.credit(), 0u);
-}
-
-// Only a success shows that the fault is in the message, and not in the backend.
-TEST(FailedDelivery, LeavesThePrefetchOnceAnotherIsAcceptedButNotIfThatIsModified)
-{
-    for (auto const is_accepted : {true, false}) {
-        scripted_broker broker{standard, quick_retries(2)};
-        fail(broker.receive());
-        auto kept = broker.from.receive(patience);
-        auto const other = broker.receive();
-        other.answer(is_accepted ? encoded(accepted{})
-                                 : encoded(modified{.delivery_failed = true}));
-        fail(std::move(kept));
-        auto const again = broker.from.receive(patience);
-        EXPECT_EQ(broker.credit(), is_accepted ? 2u : 1u);
-    }
-}
-
-TEST(RejectedRequest, HasNoPauseIfTheBrokerDoesNotRedeliverIt)
-{
-    scripted_broker broker{standard};
-    client::detail::reject_request(broker.receive(), {.condition = condition::decode_error});
-    EXPECT_EQ(broker.seen(), "0 rejected");
 }
 
 TEST(GiveBack, IsRefusedForAPresettledMessage)

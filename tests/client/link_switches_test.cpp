@@ -1,9 +1,9 @@
 // The small rules with which the links read a broker's switches, without a connection.
+#include "client/retries/failure_memory.hpp"
 #include "client/state/discharge_state.hpp"
 #include "client/state/link_end.hpp"
 #include "client/state/link_recovery.hpp"
 #include "client/state/prefetch_policy.hpp"
-#include "client/state/returned_messages.hpp"
 #include "client/state/send_recovery.hpp"
 #include "client/state/subscription_rules.hpp"
 
@@ -113,13 +113,12 @@ TEST(LinkSwitches, DefersOutcomesAgreesWithTheDischarge)
 
 TEST(LinkSwitches, TheFirstAcquirerCountsOnlyIfThePeerSetsIt)
 {
-    message_view const sections{};
-    EXPECT_FALSE(identity_of({}, sections, standard_peer, true).redelivered.has_value());
-    EXPECT_FALSE(identity_of({}, sections, standard_peer, true).came_before);
-    EXPECT_EQ(identity_of({}, sections, {.sets_first_acquirer = true}, false).redelivered, true);
+    EXPECT_FALSE(identity_of({}, standard_peer, true).redelivered.has_value());
+    EXPECT_FALSE(identity_of({}, standard_peer, true).came_before);
+    EXPECT_EQ(identity_of({}, {.sets_first_acquirer = true}, false).redelivered, true);
     peer_profile const counting{.counts_returned_messages = true};
-    EXPECT_TRUE(identity_of({}, sections, counting, true).return_was_counted);
-    EXPECT_FALSE(identity_of({}, sections, counting, false).return_was_counted);
+    EXPECT_TRUE(identity_of({}, counting, true).return_was_counted);
+    EXPECT_FALSE(identity_of({}, counting, false).return_was_counted);
 }
 
 }  // namespace

@@ -31,14 +31,22 @@ struct rejecting_rig : client_rig {
                            .message_format = 0},
                   0, payload);
     }
-    /// How long the peer waits for the rejection of a message with that delivery count.
+    void reject_first_delivery()
+    {
+        deliver(0);
+        from.receive(10s).reject();
+        await_rejection();
+    }
+    void await_rejection()
+    {
+        EXPECT_EQ(engine::kind_of(peer.skip_to<disposition>()->state), outcome_kind::rejected);
+    }
+    /// How long the peer waits until the client rejects a redelivery by itself.
     std::chrono::steady_clock::duration time_to_reject(std::uint32_t earlier_deliveries)
     {
-        deliver(earlier_deliveries);
-        auto const d = from.receive(10s);
         auto const began = std::chrono::steady_clock::now();
-        d.reject();
-        EXPECT_EQ(engine::kind_of(peer.skip_to<disposition>()->state), outcome_kind::rejected);
+        deliver(earlier_deliveries);
+        await_rejection();
         return std::chrono::steady_clock::now() - began;
     }
 
@@ -46,30 +54,45 @@ struct rejecting_rig : client_rig {
     std::uint32_t sent = 0;
 };
 
+TEST(Rejections, ThoseThatBrokerJRedeliversAreRepeatedWithoutTheApplication)
+{
+    rejecting_rig rig{product("qpid"), 200};
+    rig.reject_first_delivery();
+    std::chrono::steady_clock::duration total{};
+    for (std::uint32_t count = 1; count < 100; ++count) total += rig.time_to_reject(count);
+    EXPECT_LT(total, 20s);  // With pauses, they would take minutes.
+    EXPECT_FALSE(rig.from.try_receive());
+    EXPECT_EQ(rig.from.counters().messages, 1U);
+    EXPECT_EQ(rig.from.counters().rejected, 1U);
+
+    rig.deliver(0);  // It is moved back from the dead-letter queue.
+    EXPECT_EQ(rig.from.receive(10s).attempts(), 0U);
+}
+
 TEST(Rejections, ThoseThatBrokerJKeepsReturningComeEverMoreSlowly)
 {
     rejecting_rig rig{product("qpid"), 100};
-    for (int i = 0; i < 5; ++i) rig.time_to_reject(128);
-    EXPECT_GE(rig.time_to_reject(128), 300ms);
+    rig.reject_first_delivery();
+    for (std::uint32_t count = 128; count < 133; ++count) rig.time_to_reject(count);
+    EXPECT_GE(rig.time_to_reject(133), 300ms);
 }
 
-TEST(Rejections, NoneIsDelayedBelowBrokerJsAdvisedLimitOrOnAnotherBroker)
+TEST(Rejections, NoneIsRepeatedOnAnotherBroker)
 {
-    for (auto const& [name, count] : {std::pair{"qpid", 100U}, std::pair{"other", 1'000U}}) {
-        rejecting_rig rig{product(name), 100};
-        std::chrono::steady_clock::duration total{};
-        for (int i = 0; i < 14; ++i) total += rig.time_to_reject(count);
-        EXPECT_LT(total, 20s) << name;  // With pauses, they would take half a minute.
-    }
+    rejecting_rig rig{product("other"), 100};
+    rig.reject_first_delivery();
+    rig.deliver(1);
+    EXPECT_EQ(rig.from.receive(10s).attempts(), 1U);
 }
 
 TEST(Rejections, ADelayedOneMakesRoomForAnotherMessage)
 {
     rejecting_rig rig{product("qpid"), 1};
+    rig.reject_first_delivery();
+    rig.peer.skip_to<flow>();
     rig.deliver(128);
-    rig.from.receive(10s).reject();
     EXPECT_EQ(rig.peer.skip_to<flow>()->link_credit, 1U);
-    EXPECT_EQ(engine::kind_of(rig.peer.skip_to<disposition>()->state), outcome_kind::rejected);
+    rig.await_rejection();
 }
 
 TEST(Rejections, AKeptMessageThatIsGivenUpIsNotTriedAgain)

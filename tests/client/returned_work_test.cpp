@@ -1,7 +1,6 @@
 // Credit and messages that a receiver gives back. The rules are in
 // proptests/client/work_sharing.cpp.
 #include "client/driver/receiver_core.hpp"
-#include "client/state/returned_messages.hpp"
 #include "support/delay_relay.hpp"
 #include "support/node_rig.hpp"
 
@@ -13,7 +12,6 @@ namespace {
 
 using namespace std::chrono_literals;
 using client::surplus_release;
-using client::detail::dropped_messages;
 
 client::receiver_options adaptive(surplus_release release = surplus_release::automatic)
 {
@@ -145,17 +143,14 @@ TEST_F(ReturnedWork, ALoopThatDropsAMessageGetsABackoffAndAWarning)
     EXPECT_THAT(log.wait_for("without settling"), testing::HasSubstr("'q'"));
 }
 
-TEST(ReturnedWorkRules, OnlyAMessageThatCameBackCountsAsDroppedAgain)
+TEST_F(ReturnedWork, MessagesThatALoopDropsOnceCauseNoWarning)
 {
-    dropped_messages dropped;
-    message m{"same"};
-    EXPECT_FALSE(dropped.is_repeated({encoded(m), 0, 2}));
-    EXPECT_FALSE(dropped.is_repeated({encoded(m), 1, 2}));  // It had arrived already.
-    m.header.delivery_count = 1;
-    EXPECT_TRUE(dropped.is_repeated({encoded(m), 2, 3}));
-    m.properties.message_id = "another";
-    EXPECT_FALSE(dropped.is_repeated({encoded(m), 3, 4}));
-    EXPECT_FALSE(dropped.is_repeated({encoded(m), 4, 5, dropped_messages::memory}));
+    fill("q", 3);
+    auto const from = session.open_receiver("q");
+    for (int i = 0; i < 3; ++i) std::ignore = from.receive(20s);
+    for (int i = 0; i < 3; ++i) from.receive(20s).accept();
+    container.reset();  // writes the rest of the log
+    EXPECT_THAT(log.lines(), testing::Each(testing::Not(testing::HasSubstr("without settling"))));
 }
 
 }  // namespace

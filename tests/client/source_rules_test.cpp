@@ -1,6 +1,5 @@
 // The rules for a broker's sources that decide whether a message is deleted, or a call succeeds.
-#include "client/state/consumer_policy.hpp"
-#include "client/state/expired_message.hpp"
+#include "client/retries/retry_queue.hpp"
 #include "client/state/returned_messages.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/state/unseen_messages.hpp"
@@ -31,17 +30,6 @@ receiver_options subscribed(subscription const& s, std::string address = "news")
     auto options = subscribe(s);
     options.source.address = std::move(address);
     return options;
-}
-
-TEST(SourceRules, AnExpiredMessageIsRefusedOnlyWhereThatDeletesNoDeadLetter)
-{
-    EXPECT_EQ(plan_expiry(classic(), {}, "orders"), expiry_action::refuse);
-    for (auto const* const address : {"ActiveMQ.DLQ", "DLQ.orders"})
-        EXPECT_EQ(plan_expiry(classic(), {}, address), expiry_action::handle) << address;
-    EXPECT_EQ(plan_expiry(classic(), {.kind = source_kind::browsed}, "orders"),
-              expiry_action::release);
-    for (auto const& peer : {artemis(), rabbitmq(), broker("qpid"), broker("other")})
-        EXPECT_EQ(plan_expiry(peer, {}, "orders"), expiry_action::release);
 }
 
 TEST(SourceRules, OnlyASourceThatOutlastsItsReceiverDeliversAgain)
@@ -220,11 +208,7 @@ message_identity returned_with(std::string_view annotation)
     message m;
     m.header.first_acquirer = false;
     m.message_annotations[symbol{annotation}] = std::int64_t{1};
-    auto const wire = encoded(m);
-    message_view sections;
-    bytes_view in{wire};
-    EXPECT_FALSE(decode(in, sections));
-    return identity_of(wire, sections, rabbitmq(), false);
+    return identity_of(encoded(m), rabbitmq());
 }
 
 TEST(SourceRules, OnRabbitMqOnlyAQuorumQueueCountsAReturnAndAStreamShowsNone)
@@ -261,39 +245,10 @@ TEST(SourceRules, DeletedMessagesThatNobodySawAreReportedOnServiceBus)
     EXPECT_EQ(warning_for({.count = 2, .is_presettled = true}, artemis()), "");
 }
 
-/// When a consumer returns a message that always fails; nothing if it keeps it for an hour.
-std::optional<clock_time> time_of_return(clock_time hold_max, std::optional<std::string_view> group)
-{
-    using action = consumer_policy::action;
-    consumer_policy policy{{.hold_max = hold_max}};
-    message_identity const identity{.fingerprint = 1, .has_id = true};
-    auto has_arrived = false;
-    for (clock_time now{}; now < 1h;) {
-        auto step = policy.next(now);
-        if (step.what == action::take && !std::exchange(has_arrived, true))
-            step = policy.on_arrival({.size = 10, .group = group, .identity = identity}, now);
-        if (step.what == action::give_back)
-            return now;
-        if (step.what == action::run)
-            policy.on_failure(step.message, identity, consumer_policy::custody::here, now);
-        else
-            now += 100ms;
-    }
-    return std::nullopt;
-}
-
-TEST(SourceRules, AConsumerReturnsAFailingMessageBeforeTheBrokersTimeoutUnlessItHasAGroup)
-{
-    EXPECT_THAT(time_of_return(20min, {}),
-                testing::Optional(testing::AllOf(testing::Ge(20min), testing::Le(21min))));
-    EXPECT_EQ(time_of_return(20min, "group"), std::nullopt);
-    EXPECT_EQ(time_of_return(clock_time::max(), {}), std::nullopt);
-}
-
 TEST(SourceRules, WhereAStopCountsADeliveryANewConsumerAsksForOneMessage)
 {
-    EXPECT_EQ(consumer_policy({.concurrency = 8, .ramps = true}).wanted(), 1U);
-    EXPECT_EQ(consumer_policy({.concurrency = 8}).wanted(), 8U);
+    EXPECT_EQ(retry_queue({.workers = 8, .ramps = true}).wanted({}), 1U);
+    EXPECT_EQ(retry_queue({.workers = 8}).wanted({}), 8U);
 }
 
 }  // namespace

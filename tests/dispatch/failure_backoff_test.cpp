@@ -1,6 +1,6 @@
 // The pauses of a dispatcher's consumers, and its records of messages that are back at the peer.
 #include "dispatch/failure_backoff.hpp"
-#include "dispatch/return_records.hpp"
+#include "support/seed.hpp"
 
 #include <gtest/gtest.h>
 
@@ -11,7 +11,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using dispatch::detail::failure_backoff;
-using dispatch::detail::return_records;
+using dispatch::detail::retry_share;
 using dispatch::detail::time_point;
 using std::chrono::milliseconds;
 
@@ -101,35 +101,36 @@ TEST(FailureBackoff, EndsWithinTheLongestPauseAfterAnyCall)
     }
 }
 
-TEST(ReturnRecords, RepeatARejectionOnlyForALaterDeliveryOfTheSameConsumer)
+TEST(RetryShare, FailedRetriesTakeAQuarterOfTheTimeWhileOthersSucceed)
 {
-    return_records records{1min};
-    records.remember({1, 7}, {.delivery_count = 2, .is_rejected = true}, start);
-    EXPECT_FALSE(records.recall({2, 7}, 3, start));
-    EXPECT_FALSE(records.recall({1, 8}, 3, start));
-    for (std::uint32_t count = 3; count < 100; ++count)
-        ASSERT_TRUE(records.recall({1, 7}, count, start + count * 59s));
-    EXPECT_FALSE(records.recall({1, 7}, 2, start + 99 * 59s));
-    EXPECT_TRUE(records.empty());
+    std::mt19937 random{test::test_seed()};
+    for (auto const longest : {10U, 1'000U, 60'000U}) {
+        retry_share share{5s};
+        milliseconds now{};
+        milliseconds spent{};
+        for (int i = 0; i < 1'000; ++i) {
+            auto const started = now = std::max(now, share.next_retry());
+            ASSERT_LE(4 * spent, now + retry_share::burst);
+            now += milliseconds{random() % longest};
+            spent += now - started;
+            share.on_failure(started, now);
+            share.on_success(now);
+        }
+    }
 }
 
-TEST(ReturnRecords, HandAFailureToOneDelivery)
+TEST(RetryShare, AnOutageDelaysNoRetryBeyondTheLongestPauseAndLeavesNoDebt)
 {
-    return_records records{1min};
-    records.remember({1, 7}, {.delivery_count = 2, .failures = 5}, start);
-    EXPECT_EQ(records.recall({1, 7}, 2, start).value().failures, 5U);
-    EXPECT_FALSE(records.recall({1, 7}, 2, start));
-}
-
-TEST(ReturnRecords, AreBoundedInNumberAndTime)
-{
-    return_records records{1min};
-    constexpr auto generation = return_records::generation_max;
-    for (std::uint64_t n = 0; n <= 2 * generation; ++n) records.remember({1, n}, {}, start);
-    EXPECT_FALSE(records.recall({1, 0}, 0, start));
-    EXPECT_TRUE(records.recall({1, generation}, 0, start));
-    for (auto const later : {1min, 2min}) records.recall({1, 0}, 0, start + later);
-    EXPECT_TRUE(records.empty());
+    retry_share share{5s};
+    milliseconds now{};
+    for (int i = 0; i < 100; ++i) {
+        share.on_failure(now, now + 30s);
+        now += 30s;
+        ASSERT_LE(share.next_retry(), now + 5s);
+        now = share.next_retry();
+    }
+    share.on_success(now);
+    EXPECT_LE(share.next_retry(), now);
 }
 
 }  // namespace

@@ -136,7 +136,7 @@ TEST_P(FourWays, TheOperatorCanFindTheMessageThatStallsTheQueue)
     if (GetParam() != way::receive) {  // The loop's exception is caught outside the library.
         EXPECT_THAT(line, HasSubstr("no such customer"));
     }
-    EXPECT_TRUE(eventually([&] { return is_stalled(); }, 10s));
+    EXPECT_TRUE(eventually([&] { return is_stalled(); }, 60s));  // A receiver needs 30 s.
     EXPECT_EQ(length("dead"), 0U);
 }
 

@@ -48,6 +48,11 @@ public:
         std::lock_guard const lock{mutex_};
         queues_.front().async_send(m, boost::asio::detached);
     }
+    std::uint64_t rejections()
+    {
+        std::lock_guard const lock{mutex_};
+        return queues_.front().counters().rejected;
+    }
     std::size_t attaches()
     {
         std::lock_guard const lock{mutex_};
@@ -84,8 +89,9 @@ TEST(RejectionOnBrokerJ, IsRepeatedWithoutTheProgramUnlessItWasRolledBack)
         s.deliver(1, 1);
         s.deliver(2);
         EXPECT_EQ(number_of(s.consumer.receive(patience)), how == "rolled back" ? 1 : 2);
+        EXPECT_EQ(s.in.counters().rejected, 1U);
         auto const rejections = how == "rolled back" ? 1U : 2U;
-        EXPECT_TRUE(eventually([&] { return s.in.counters().rejected == rejections; }));
+        EXPECT_TRUE(eventually([&] { return s.rejections() == rejections; }));
     }
 }
 

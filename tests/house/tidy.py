@@ -38,7 +38,7 @@ LIBRARIES = {
     'CLI/': ['tools'],
 }
 # The folders of src/client/. A file may include its own folder and those to the right of it.
-CLIENT_FOLDERS = ('composed', 'api', 'server', 'driver', 'threads', 'state')
+CLIENT_FOLDERS = ('composed', 'api', 'server', 'driver', 'retries', 'threads', 'state')
 # The parts of src/client/driver/, from the top, by subfolder or module. What is not listed is the foundation. A file may include
 # its own part and those below it.
 DRIVER_PARTS = {
@@ -82,7 +82,7 @@ PURE_TOKENS = [(re.compile(pattern), what) for pattern, what in (
 )]
 FUNCTION_LINES_MAX = 60
 # How often a folder includes the private headers of src/client/. Lower the figures when they fall. rabbitmq and azure may use them.
-CLIENT_INCLUDES_MAX = {'src/dispatch': 11, 'src/node': 0, 'src/channel': 2, 'src/test': 0, 'src/redis': 1, 'tools': 16}
+CLIENT_INCLUDES_MAX = {'src/dispatch': 11, 'src/node': 0, 'src/channel': 2, 'src/test': 0, 'src/redis': 1, 'tools': 17}
 CODE_FOLDERS = ('include', 'src', 'tests', 'proptests', 'interop', 'examples', 'bench', 'fuzz', 'tools')
 TEXT_SUFFIXES = {'.hpp', '.cpp', '.py', '.md', '.cmake', '.txt', '.json', '.xml', '.in', '.sh', ''}
 SKIPPED_FOLDERS = {'.git', 'build', '.cache', '__pycache__', 'corpus'}

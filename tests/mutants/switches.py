@@ -30,8 +30,7 @@ INTRODUCTIONS = {
                'it without removing messages.',
     'flow control': 'A [*streamed* message](../guides/flow.md#large-messages) is written or read in parts. A sender '
                     '*aborts* a message by abandoning it midway.',
-    'outcomes': 'A consumer infers an [*outage*](../guides/service.md#an-outage) of your backend from a run of failed '
-                'messages.',
+    'outcomes': 'A receiver or consumer [*keeps*](../guides/failures.md) a message whose handler has thrown.',
     'transactions': 'A *control link* carries the requests that start and end transactions. The *other outcomes* are '
                     '`released`, `modified` and `rejected`.',
     'link recovery': 'An *unsettled map* lists the deliveries that an attach asks to resume. A link or message is '

@@ -2,6 +2,7 @@
 #include "tools/move/move_pipeline.hpp"
 
 #include "client/driver/receiving/give_back.hpp"
+#include "client/retries/failure_memory.hpp"
 #include "client/state/returned_messages.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "tools/common/closing.hpp"
@@ -18,11 +19,8 @@ namespace {
 
 bool is_redelivery(bytes_view encoded_message, client::connection const& from)
 {
-    message_view sections;
-    if (decode_leniently(encoded_message, sections))
-        return false;
-    auto const seen = client::detail::identity_of(encoded_message, sections,
-                                                  client::detail::profile_of(from.remote()), false);
+    auto const seen =
+        client::detail::identity_of(encoded_message, client::detail::profile_of(from.remote()));
     return seen.redelivered.value_or(seen.came_before);
 }
 

@@ -17,12 +17,13 @@
 namespace sluice::client {
 
 struct consumer_options {
-    /// The most handlers that run at once. With 1, messages are handled in order until one is set
-    /// aside.
+    /// The most handlers that run at once. With 1, messages are handled in order until one has
+    /// failed for `retry_for`. docs/guides/failures.md explains what happens to such a message.
     std::size_t concurrency = 1;
-    /// How long a handler that throws is tried again before the message is set aside.
+    /// How long a single worker waits for a failed message. A message that is unfinished after this
+    /// time makes the consumer `stalled`.
     milliseconds retry_for{30'000};
-    /// The pause between those tries starts at 50 ms and doubles up to this.
+    /// The pause between the tries of a message starts at 50 ms and doubles up to this.
     milliseconds backoff_max{5'000};
     /// Rejects a message after so many failed tries, its earlier deliveries included. 0: no limit.
     /// Tries during an outage count too, so a limit can reject good messages.
@@ -38,19 +39,21 @@ struct consumer_options {
     bool ordered_groups = true;
     /// A message whose handler throws is retried until it succeeds, or until `reject()` or
     /// `attempts_max` gives it up. false: after `retry_for`, it returns to the broker as a failed
-    /// delivery, so that the broker's delivery limit applies.
+    /// delivery, so that the broker's delivery limit applies. With `attempts_max`, a message
+    /// without an id stays, because it could lose its count.
     bool keep_failed = true;
-    /// While nothing succeeds, takes one new message in each interval. A short one passes a run of
-    /// failing messages quickly, and lets a broken instance take more. It must be positive.
+    /// After 64 messages in a row have failed, each interval starts one new message and one retry,
+    /// until a try succeeds. A short one passes a run of bad messages quickly. A long one makes an
+    /// outage use fewer attempts. It must be positive.
     milliseconds probe_interval{50};
 };
 
 /// The counters of a consumer's receiver, such as `accepted` and `stalled`, and its current state.
 struct consumer_counters : receiver_counters {
-    std::uint64_t failed_tries = 0;  ///< tries that threw, or returned the message to the broker
-    std::size_t running = 0;         ///< handlers
-    std::size_t retrying = 0;        ///< failed messages that are not set aside
-    std::size_t set_aside = 0;
+    std::uint64_t failed_tries = 0;     ///< tries that threw, or returned the message to the broker
+    std::size_t running = 0;            ///< handlers
+    std::size_t retrying = 0;           ///< failed messages that are not set aside
+    std::size_t set_aside = 0;          ///< those that have been failing for `retry_for`
     std::size_t waiting_for_group = 0;  ///< see consumer_options::ordered_groups
     std::size_t held_bytes = 0;         ///< of the messages in the three counts above
     bool paused = false;

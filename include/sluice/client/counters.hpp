@@ -62,7 +62,8 @@ struct receiver_counters : receiving_counters {
     std::uint32_t prefetch = 0;
     std::chrono::microseconds round_trip{0};
     std::chrono::microseconds credit_wait{0};
-    /// Now: failed messages keep other messages from running. See docs/guides/reliability.md.
+    /// Now: it is at a limit of held messages, or a message is unfinished after `retry_for`, which is
+    /// 30 s for a receiver. See docs/guides/failures.md.
     bool stalled = false;
 };
 

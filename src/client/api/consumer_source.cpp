@@ -2,8 +2,6 @@
 #include "client/api/consumer_source.hpp"
 
 #include "client/driver/transaction_posts.hpp"
-#include "client/state/expired_message.hpp"
-#include "client/state/returned_messages.hpp"
 #include "codec/lenient_decoding.hpp"
 
 namespace sluice::client::detail {
@@ -25,13 +23,6 @@ bool may_be_quorum_queue(receiver_core const& link, consumer_options const& opti
            || options.receiver.source.durable != terminus_durability::none;
 }
 
-expiry_action expiry_action_for(delivery const& d)
-{
-    auto& from = *delivery_core::of(d).link;
-    return plan_expiry(profile_of(from.core().remote()), from.source().profile(),
-                       from.asked_source());
-}
-
 bool is_undeliverable_here(raw_value outcome)
 {
     delivery_state state;
@@ -51,18 +42,15 @@ message_view sections_of(delivery const& d) noexcept
 
 std::string message_label(delivery const& d) { return delivery_core::of(d).label(); }
 
-bool can_expire(message_view const& sections) noexcept
-{
-    auto const& at = sections.properties.absolute_expiry_time;
-    return sections.header.ttl || (at && at->milliseconds != 0);
-}
-
 /// The time to live counts from the delivery, so it needs no common clock. [3.2.1]
 bool has_expired(delivery const& d)
 {
     auto const ttl = sections_of(d).header.ttl.value_or(0);
-    return ttl != 0 && (read_clock() - delivery_core::of(d).arrived).count() >= ttl
-           && expiry_action_for(d) != expiry_action::handle;
+    if (ttl == 0 || (read_clock() - delivery_core::of(d).arrived).count() < ttl)
+        return false;
+    auto& from = *delivery_core::of(d).link;
+    return !profile_of(from.core().remote()).redelivers_expired
+           || from.source().profile().kind != source_kind::queue;
 }
 
 void skip_expired(delivery const& d)
@@ -73,9 +61,7 @@ void skip_expired(delivery const& d)
         from.refers_to() + ", message " + message_label(d)
             + ": it has expired while it waited here, so it is skipped; to process "
               "such messages, turn skip_expired off");
-    std::ignore = expiry_action_for(d) == expiry_action::refuse
-                      ? d.try_modify({.delivery_failed = true, .undeliverable_here = true})
-                      : d.try_release();
+    std::ignore = d.try_release();
 }
 
 handling handling_of(delivery const& d)
@@ -99,18 +85,17 @@ bool is_in_undecided_transaction(delivery const& d) noexcept
     return transaction && transaction->result() == transaction_posts::ending::undecided;
 }
 
-consumer_policy::custody custody_of(delivery const& d)
+custody custody_of(delivery const& d)
 {
-    using custody = consumer_policy::custody;
     auto const is_final = d.answered() && !is_in_undecided_transaction(d);
     auto const done = handling_of(d);
     if (is_final && (done == handling::accepted || done == handling::rejected))
         return custody::consumed;
     if (is_taken_back(d))
-        return custody::lost;
+        return delivery_core::of(d).withdrawn ? custody::withdrawn : custody::lost;
     if (auto const facts = return_facts_of(d);
         facts.is_from_log() || facts.source.kind == source_kind::browsed)
-        return custody::only_here;
+        return custody::in_log;
     if (d.settled())
         return custody::presettled;
     return d.answered() ? custody::rolled_back : custody::here;
@@ -126,49 +111,23 @@ std::string rejection_by_handler(delivery const& d)
 /// A quorum queue does not sort returned messages, and counts each return. A detach returns all of
 /// them in their order, and none comes back to this link to be counted twice.
 consumer_source::consumer_source(receiver_core& link, consumer_options const& options)
-    : link_{link},
-      peer_{profile_of(link.core().remote())},
-      may_count_unseen_{peer_.hides_quorum_count && may_be_quorum_queue(link, options)},
-      shares_{options.receiver.release_surplus != surplus_release::never && !link.streamed()}
+    : peer_{profile_of(link.core().remote())},
+      may_count_unseen_{peer_.hides_quorum_count && may_be_quorum_queue(link, options)}
 {
     if (link.source().profile().counts_release || peer_.counts_release_like_detach)
         link.source().return_by_detach();
 }
 
-message_identity consumer_source::identify(delivery const& d, message_view const& sections) const
+/// A broker can redeliver before it has answered a failed commit. Equal messages without ids are
+/// then told apart by the signs of a redelivery.
+bool consumer_source::repeats(delivery const& running, message_identity const& arrived) const
 {
-    return identity_of(d.body(), sections, peer_, may_count_unseen_);
-}
-
-bool consumer_source::is_releasable(delivery const& d) const
-{
-    return shares_ && return_facts_of(d).way_for(sharing_cause()) == way_back::release
-           && !can_expire(sections_of(d));
-}
-
-/// Where a return costs nothing, it comes soon enough for a timeout that the operator has lowered.
-clock_time consumer_source::hold_max() const noexcept
-{
-    return peer_.times_out_unsettled && !may_count_unseen_ ? clock_time{}
-                                                           : unsettled_time_max(peer_);
-}
-
-/// Where the release itself can lose a message, `release_surplus` covers only the surplus.
-return_cause consumer_source::sharing_cause() const
-{
-    return link_.source().profile().release_can_lose ? return_cause::sharing
-                                                     : link_.source().surplus_cause();
-}
-
-void consumer_source::hand_over(delivery const& d) const
-{
-    if (peer_.keeps_modified_annotations && link_.source().profile().takes_modified) {
-        value_map mark;
-        mark[handover_annotation] = true;
-        std::ignore = d.try_modify({.delivery_failed = false, .message_annotations = mark});
-        return;
-    }
-    give_back(d, return_cause::link_end);
+    auto const done = handling_of(running);
+    auto const has_left = done == handling::returned || done == handling::rolled_back
+                          || delivery_core::of(running).withdrawn
+                          || (is_in_undecided_transaction(running) && arrived.came_before);
+    return has_left && arrived.redelivered.value_or(true)
+           && identify(running).fingerprint == arrived.fingerprint;
 }
 
 }  // namespace sluice::client::detail

@@ -3,7 +3,7 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/receiving/give_back.hpp"
-#include "client/state/consumer_policy.hpp"
+#include "client/retries/retry_queue.hpp"
 
 #include <sluice/client/consumer.hpp>
 
@@ -13,10 +13,10 @@ namespace sluice::client::detail {
 message_view sections_of(delivery const& d) noexcept;
 /// The message id, or else the stream offset or the delivery id, as printable text.
 std::string message_label(delivery const& d);
-bool can_expire(message_view const& sections) noexcept;
-/// Whether its `ttl` has run out while this client held it.
+/// Whether its `ttl` has run out while this client held it, and a release lets the broker expire
+/// it.
 bool has_expired(delivery const& d);
-/// Logs such a message, and returns it as plan_expiry() says.
+/// Logs such a message, and releases it.
 void skip_expired(delivery const& d);
 /// What a handler has done with its delivery.
 enum class handling : std::uint8_t {
@@ -31,34 +31,31 @@ enum class handling : std::uint8_t {
 handling handling_of(delivery const& d);
 bool is_in_undecided_transaction(delivery const& d) noexcept;
 /// Where the message is after a failed try.
-consumer_policy::custody custody_of(delivery const& d);
+custody custody_of(delivery const& d);
 /// The reason, for the log. @pre handling_of() is `rejected`
 std::string rejection_by_handler(delivery const& d);
 /// Whether the broker has taken the message back, to deliver it again.
 inline bool is_taken_back(delivery const& d) noexcept { return d.stale() && !d.settled(); }
+
+/// Whether its handler or the broker may have ended the delivery, so that it can come again.
+inline bool may_have_left(delivery const& d) noexcept { return d.answered() || d.stale(); }
 
 /// Applies what is known about the broker and the source to a consumer's messages. Thread-safe.
 class consumer_source {
 public:
     consumer_source(receiver_core& link, consumer_options const& options);
 
-    message_identity identify(delivery const& d, message_view const& sections) const;
-    /// Whether it may go to another instance, as a surplus would. One that can expire stays,
-    /// because the broker would delete it.
-    bool is_releasable(delivery const& d) const;
+    message_identity identify(delivery const& d) const
+    {
+        return identity_of(d.body(), peer_, may_count_unseen_);
+    }
+    /// Whether `arrived` is the redelivery of a message whose handler still runs.
+    bool repeats(delivery const& running, message_identity const& arrived) const;
     peer_profile const& peer() const noexcept { return peer_; }
-    /// See consumer_rules::hold_max.
-    clock_time hold_max() const noexcept;
-    /// The cause with which such a message is released.
-    return_cause sharing_cause() const;
-    /// Returns a failed message at the consumer's end.
-    void hand_over(delivery const& d) const;
 
 private:
-    receiver_core& link_;
     peer_profile const peer_;
     bool const may_count_unseen_;
-    bool const shares_;
 };
 
 }  // namespace sluice::client::detail

@@ -2,6 +2,7 @@
 #include "client/api/consumer_workers.hpp"
 
 #include "client/driver/user_values.hpp"
+#include "client/retries/retry_status.hpp"
 #include "io/memory_limit.hpp"
 
 #include <boost/asio/co_spawn.hpp>
@@ -13,26 +14,37 @@ constinit thread_local consumer_workers const* consuming = nullptr;
 
 /// Without a pending receive, nothing reports the end of the link, or its return.
 constexpr milliseconds link_check_interval{200};
+constexpr milliseconds try_watch_interval_min{1'000};
 constexpr char const* after_rollback = "returned, but its transaction was not committed";
 
-consumer_rules rules_of(consumer_options const& o, consumer_source const& source)
+retry_rules rules_of(consumer_options const& o, peer_profile const& peer)
 {
     auto const is_presettled = o.receiver.snd_settle_mode == sender_settle_mode::settled;
-    return {.concurrency = o.concurrency,
+    return {.workers = o.concurrency,
+            .pause = {.first = retry_rules{}.pause.first, .max = o.backoff_max},
             .retry_for = o.retry_for,
-            .backoff_max = o.backoff_max,
-            .attempts_max = o.attempts_max,
-            .ordered_groups = o.ordered_groups,
-            .keep_failed = o.keep_failed,
             .probe_interval = o.probe_interval,
-            .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8),
+            .attempts_max = o.attempts_max,
+            .keep_failed = o.keep_failed,
             .prefetches_one = !o.adaptive_prefetch && o.receiver.credit_window == 1U,
-            .broker_limits_unsettled_bytes = source.peer().limits_unsettled_bytes,
             .credit_window = o.receiver.credit_window.value_or(0),
             .ramps = !o.receiver.credit_window
-                     && starts_small(source.peer(), is_presettled, o.receiver.source.dynamic),
-            .returns_to_head = source.peer().keeps_order_of_released,
-            .hold_max = source.hold_max()};
+                     && starts_small(peer, is_presettled, o.receiver.source.dynamic),
+            .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8),
+            .hold_max = unsettled_time_max(peer)};
+}
+
+char const* consequence_of(failure_verdict verdict, custody where, bool has_group) noexcept
+{
+    if (verdict == failure_verdict::give_back)
+        return "retry_for is over, so it goes back to the broker as a failed delivery";
+    if (where == custody::consumed)
+        return "it had settled the message";
+    if (verdict == failure_verdict::gone)
+        return "the broker has the message again, and it is tried after a backoff if it comes back";
+    if (where == custody::in_log)
+        return "it is tried again, and later messages wait because the source does not redeliver";
+    return has_group ? "it is tried again, and its group waits for it" : "it is tried again";
 }
 
 }  // namespace
@@ -48,10 +60,9 @@ consumer_workers::consumer_workers(receiver_core& link, consumer_handler handler
                           ? 0
                           : options.receiver.credit_window.value_or(default_prefetch)},
       skips_expired_{options.skip_expired},
+      orders_groups_{options.ordered_groups},
       source_{link, options},
-      unseen_max_{rules_of(options, source_).unseen_max(fixed_prefetch_)},
-      policy_{rules_of(options, source_)},
-      log_{link.core().container().log(), link.refers_to()}
+      queue_{rules_of(options, source_.peer())}
 {
 }
 
@@ -66,7 +77,8 @@ void consumer_workers::set_paused(bool paused)
 {
     auto const alive = lease_.lock();
     guard lock{mutex_};
-    policy_.set_paused(paused);
+    is_paused_ = paused;
+    queue_.set_halted(is_paused_ || is_cut_off_);
     if (!alive)
         return;
     update_prefetch(read_clock());
@@ -84,19 +96,19 @@ consumer_counters consumer_workers::counters() const noexcept
     guard const lock{mutex_};
     if (is_broken_)
         return out;
-    auto const held = policy_.count();
+    auto const held = status_of(queue_, read_clock());
     out.failed_tries = failed_tries_;
-    out.running = policy_.running();
+    out.running = queue_.running();
     out.retrying = held.retrying;
     out.set_aside = held.set_aside;
-    out.waiting_for_group = held.waiting;
-    out.held_bytes = policy_.held_bytes();
-    out.paused = policy_.is_paused();
-    out.stalled = policy_.is_stalled(read_clock()) && !stopped_;
+    out.waiting_for_group = held.waiting_for_group;
+    out.held_bytes = queue_.held().bytes();
+    out.paused = is_paused_;
+    out.stalled = held.is_stalled && !stopped_;
     out.last_success = last_success_;
     try {
-        if (held.oldest_failed)
-            out.oldest_failed = messages_[*held.oldest_failed].label;
+        if (auto const oldest = oldest_failed(queue_))
+            out.oldest_failed = messages_[*oldest].label;
     } catch (std::bad_alloc const&) {  // The numbers are still of use.
     }
     return out;
@@ -148,7 +160,7 @@ void consumer_workers::work(lease const& alive)
 /// Takes steps until one needs the handler. @returns nothing if this worker has to end
 std::optional<message_slot> consumer_workers::next_try(guard& lock, lease const& alive, slice& used)
 {
-    using action = consumer_policy::action;
+    using action = retry_queue::action;
     while (!stopped_ && !link_.handlers()->is_closed()) {
         auto const now = succeeded_at_ ? *std::exchange(succeeded_at_, {}) : read_clock();
         if (must_yield(used, now)) {
@@ -157,22 +169,25 @@ std::optional<message_slot> consumer_workers::next_try(guard& lock, lease const&
         }
         auto const step = next_step(now);
         update_prefetch(now);
-        log_.review(policy_, [this](slot message) { return messages_[message].label; }, now);
+        if (queue_.held().count() > 0)
+            report_limits(now);
         switch (step.what) {
         case action::wait:
         case action::take: rest(lock, alive, step.what == action::take, now); return std::nullopt;
-        case action::hold: let_others_pass(step.message); break;
-        case action::give_back: send_back(lock, step.message, return_cause::failure); break;
-        case action::reject: reject(lock, step.message, step.attempts, "had failed"); break;
+        case action::release:
+            queue_.on_taken_back(step.message, source_.identify(messages_[step.message].handle),
+                                 now);
+            send_back(lock, step.message, return_cause::unwanted);
+            break;
+        case action::reject: reject(lock, step.message, "had failed"); break;
         case action::run:
             if (!needs_handler(lock, step.message))
                 break;
-            if (source_.peer().redelivers_rejected
-                && !std::exchange(messages_[step.message].is_watched, true))
-                watched_.push_back(step.message);
-            if (step.attempts > 0)
-                delivery_core::of(messages_[step.message].handle).raise_attempts_to(step.attempts);
-            if (policy_.running() < concurrency_)
+            if (auto const attempts = queue_.history(step.message).attempts; attempts > 0)
+                delivery_core::of(messages_[step.message].handle).raise_attempts_to(attempts);
+            if (!try_watch_) [[unlikely]]
+                watch_tries(lock, queue_.rules().retry_for);
+            if (queue_.running() < concurrency_)
                 wake(lock, alive);
             return step.message;
         }
@@ -191,86 +206,84 @@ bool consumer_workers::must_yield(slice& used, clock_time now)
         return used.is_over || used.steps > steps_max || now > used.began + milliseconds{1};
     if (!handler_pool::is_exhausted_here())
         return false;
-    log_.on_thread_shortage();
+    if (!std::exchange(has_reported_threads_, true))
+        link_.warn("handler threads", ": all handler threads are busy, so consumers take turns; "
+                                      "raise container_options::handler_threads_max");
     return true;
 }
 
 /// @returns `take` only if there is no message
-consumer_policy::step consumer_workers::next_step(clock_time now)
+retry_queue::step consumer_workers::next_step(clock_time now)
 {
-    using action = consumer_policy::action;
+    using action = retry_queue::action;
     while (true) {
-        policy_.set_cut_off(drop_lost(now));
+        is_cut_off_ = drop_lost(now);
+        queue_.set_halted(is_paused_ || is_cut_off_);
         if (!undecided_.empty())
             review_transactions(now);
-        auto const step = policy_.next(now);
-        if (step.what != action::take || receiving_)
+        auto const step = queue_.next(now);
+        if (step.what != action::take)
             return step;
-        auto d = received_ ? std::exchange(received_, {}) : link_.try_receive();
-        if (!d)
+        auto d = received_    ? std::exchange(received_, {})
+                 : receiving_ ? delivery{}
+                              : link_.try_receive();
+        if (!d && !queue_.on_no_message(now))
             return step;
-        if (is_taken_back(d))
+        if (!d || is_taken_back(d))
             continue;
+        if (queue_.held().count() > 0)  // It may be the redelivery of one that was lost just now.
+            drop_lost(now);
         if (auto const first = admit(std::move(d), now); first.what != action::wait)
             return first;
     }
 }
 
-consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
+retry_queue::step consumer_workers::admit(delivery d, clock_time now)
 {
     auto const sections = sections_of(d);
-    consumer_policy::arrival facts{.size = d.body().size(), .group = sections.properties.group_id};
-    if (sections.header.prior_deliveries() > 0)
-        expect_early_rejections();
-    if (policy_.needs_identity(facts.group.has_value()) && !link_.streamed())
-        facts.identity = source_.identify(d, sections);
-    auto const step = policy_.on_arrival(facts, now);
+    retry_queue::arrival facts{.size = d.body().size(), .arrived = delivery_core::of(d).arrived};
+    if (queue_.needs_identity() && !link_.streamed())
+        facts.identity = source_.identify(d);
+    if (queue_.rules().hold_max != never_due)
+        facts.can_return = return_facts_of(d).comes_again();
+    if (orders_groups_ && sections.properties.group_id) {
+        facts.group = sections.properties.group_id;
+        auto const first = queue_.held().first_of_group(*facts.group);
+        if (first && queue_.is_running(*first) && may_have_left(messages_[*first].handle)) {
+            facts.identity = source_.identify(d);
+            facts.repeats_running = source_.repeats(messages_[*first].handle, *facts.identity);
+        }
+    }
+    auto const step = queue_.on_arrival(facts, now);
     if (step.message >= messages_.size())
         messages_.resize(step.message + 1);
     auto& taken = messages_[step.message];
     taken.handle = std::move(d);
     taken.exempt = exemption::none;
-    taken.is_expected_again = false;
+    taken.is_reported_as_long = false;
     taken.may_be_skipped = skips_expired_ && sections.header.ttl;
-    if (step.what != consumer_policy::action::run) {
+    if (step.what == retry_queue::action::wait) {
         taken.label = message_label(taken.handle);
         delivery_core::of(taken.handle).set_unseen(true);
-    }
-    if (step.what == consumer_policy::action::wait)
         let_others_pass(step.message);
+    }
     return step;
-}
-
-/// A rejected message can come again before the handler that has rejected it returns.
-void consumer_workers::expect_early_rejections()
-{
-    std::erase_if(watched_, [this](slot message) {
-        if (!policy_.is_running(message))
-            return std::exchange(messages_[message].is_watched, false);
-        auto const& d = messages_[message].handle;
-        if (delivery_core::of(d).stated == outcome_kind::rejected
-            && !delivery_core::of(d).has_transaction)
-            expect_again(message, d);
-        return false;
-    });
-}
-
-void consumer_workers::expect_again(slot message, delivery const& d)
-{
-    if (!std::exchange(messages_[message].is_expected_again, true))
-        policy_.expect_rejected(source_.identify(d, sections_of(d)));
 }
 
 void consumer_workers::review_transactions(clock_time now)
 {
-    undecided_.review([&](undecided_work::item const& each) {
+    undecided_.review(transaction_result::failed, [&](undecided_work::item const& each) {
         ++failed_tries_;
-        policy_.on_late_rollback(each.identity, each.past, now);
-        log_.on_failure(each.label, after_rollback,
-                        {.what = failure_verdict::gone,
-                         .attempts = each.past.attempts,
-                         .failures = each.past.failures + 1},
-                        consumer_policy::custody::rolled_back, now);
+        queue_.on_late_rollback(each.identity, each.past, now);
+        auto const failures = each.past.failures + 1;
+        if (is_reported(failures))
+            link_.log().on_failure(
+                {.label = each.label,
+                 .failures = failures,
+                 .tries = std::max<std::uint64_t>(each.past.attempts, failures),
+                 .cause = std::string{"the handler "} + after_rollback,
+                 .consequence = consequence_of(failure_verdict::gone, custody::rolled_back, false)},
+                now);
         redelivery_is_withheld_ = source_.peer().withholds_rolled_back;
     });
 }
@@ -280,33 +293,36 @@ void consumer_workers::review_transactions(clock_time now)
 bool consumer_workers::drop_lost(clock_time now)
 {
     auto const is_cut_off = [this](delivery const& d) { return d && link_.away() && !d.settled(); };
-    for (auto at = policy_.held().begin(); at != policy_.held().end();) {
-        auto const message = (at++)->second;
-        auto& d = messages_[message].handle;
-        if (!d || policy_.is_running(message))
-            continue;
+    for (auto const& waiting = queue_.held().waiting(); !waiting.empty();) {
+        auto const& d = messages_[waiting.first()].handle;
         if (!is_taken_back(d))
             return is_cut_off(d) || is_cut_off(received_);
-        policy_.on_lost(message, now);
-        d = {};
+        drop(waiting.first(), now);
     }
     return is_cut_off(received_);
 }
 
-void consumer_workers::let_others_pass(slot message)
+/// @pre the broker has taken it back
+void consumer_workers::drop(slot message, clock_time now)
 {
-    auto& held = messages_[message];
-    auto const reason = policy_.waits_for_group(message) ? exemption::unseen : exemption::retried;
-    if (!policy_.blocks_others(message) && std::exchange(held.exempt, reason) != reason)
-        link_.exempt(held.handle, reason, unseen_max_);
+    auto const d = std::exchange(messages_[message].handle, {});
+    if (delivery_core::of(d).withdrawn)
+        queue_.on_taken_back(message, source_.identify(d), now);
+    else
+        queue_.on_lost(message, now);
 }
 
-/// One at a time, because each credit that the redelivery does not use lengthens the line.
-void consumer_workers::make_room_for_redelivery()
+/// With a prefetch of 1, a failed message keeps its place.
+void consumer_workers::let_others_pass(slot message)
 {
-    for (auto const& [arrived, message] : policy_.line())
-        if (auto& held = messages_[message]; held.exempt == exemption::none)
-            return link_.exempt(held.handle, held.exempt = exemption::unseen, unseen_max_);
+    using stage = held_messages::stage;
+    auto const at = queue_.held().stage_of(message);
+    auto const reason =
+        at == stage::behind || at == stage::ready ? exemption::unseen : exemption::retried;
+    auto& held = messages_[message];
+    if ((reason == exemption::unseen || !queue_.rules().prefetches_one)
+        && std::exchange(held.exempt, reason) != reason)
+        link_.exempt(held.handle, reason, queue_.rules().waiting_max());
 }
 
 /// A drain turns a fixed prefetch off, and an adaptive one until a receive waits.
@@ -325,21 +341,97 @@ std::size_t consumer_workers::prefetched() const noexcept
     if (fixed_prefetch_ != 0)
         return fixed_prefetch_;
     auto const link = link_.counters();
-    auto const held = std::min<std::size_t>(link.unsettled, policy_.held().size());
+    auto const held = std::min<std::size_t>(link.unsettled, queue_.held().count());
     return link.unsettled - held + link.credit + link.prefetch;
 }
 
-/// A release can count towards a delivery limit, so a pause or a stall causes none. While it
-/// probes, the fault may be local, and other instances should get the untried messages.
+/// A release can count towards a delivery limit, so a pause or a stall causes none. Under the
+/// brake, the fault may be local, and other instances should get the untried messages.
 void consumer_workers::update_prefetch(clock_time now)
 {
-    auto const keeps = policy_.is_paused() || policy_.is_blocked();
+    auto const keeps = is_paused_ || queue_.is_blocked(now);
     if (std::exchange(keeps_prefetch_, keeps) != keeps)
         link_.keep_prefetch(keeps);
-    auto const most = policy_.prefetch_max(link_.round_trip(), now);
+    auto const most = queue_.prefetch_max(link_.round_trip(), now);
     if (std::exchange(prefetch_max_, most) != most)
         link_.limit_prefetch(most);
-    link_.set_free_workers(static_cast<std::uint32_t>(policy_.wanted()));
+    link_.set_free_workers(static_cast<std::uint32_t>(queue_.wanted(now)));
+}
+
+// ---- the log
+
+void consumer_workers::report_limits(clock_time now)
+{
+    // Half of Artemis's default `max-read-page-bytes`, which all consumers of a queue share.
+    constexpr std::size_t near_broker_limit = std::size_t{10} << 20;
+    auto const oldest = oldest_failed(queue_);  // Without one, a limit is only backpressure.
+    auto const& held = queue_.held();
+    if (oldest && queue_.is_full())
+        link_.log().on_limit(messages_[*oldest].label, held.count(), held.bytes(), now);
+    if (oldest && source_.peer().limits_unsettled_bytes && held.bytes() >= near_broker_limit
+        && !std::exchange(has_reported_bytes_, true))
+        link_.warn("unsettled bytes",
+                   " holds " + std::to_string(held.bytes())
+                       + " bytes after failures, and Artemis stops delivering at its "
+                         "max-read-page-bytes; reject those messages, or raise that limit");
+}
+
+/// Every worker may be stuck in its handler, so a timer looks for long tries while any runs.
+void consumer_workers::watch_tries(guard& lock, clock_time delay)
+{
+    auto const own = try_watch_ = std::make_shared<step_canceller>();
+    auto over = [this, watched = lease_](std::error_code code, failure_ptr const&) {
+        auto const alive = watched.lock();
+        if (code || !alive)
+            return;
+        guard inner{mutex_};
+        try_watch_.reset();
+        if (!stopped_ && queue_.running() > 0)
+            watch_tries(inner, report_long_tries(read_clock()));
+    };
+    lock.unlock();
+    link_.core().start_sleep(std::max(delay, try_watch_interval_min),
+                             continue_with<>(std::move(over), own));
+    lock.lock();
+}
+
+/// @returns the time until the next try may have run for `retry_for`
+clock_time consumer_workers::report_long_tries(clock_time now)
+{
+    auto const limit = queue_.rules().retry_for;
+    auto next = limit;
+    for (slot message = 0; message < messages_.size(); ++message) {
+        if (!queue_.is_running(message))
+            continue;
+        auto const lasted = now - queue_.held()[message].started;
+        if (lasted < limit)
+            next = std::min(next, limit - lasted);
+        else if (!std::exchange(messages_[message].is_reported_as_long, true))
+            link_.log().on_long_try(message_label(messages_[message].handle), lasted);
+    }
+    return next;
+}
+
+void consumer_workers::log_failure(slot message, std::string const& cause, custody where,
+                                   failure_verdict verdict)
+{
+    auto const& past = queue_.history(message);
+    if (verdict == failure_verdict::reject
+        || (verdict == failure_verdict::keep && !is_reported(past.failures)))
+        return;
+    link_.log().on_failure(
+        {.label = messages_[message].label,
+         .failures = past.failures,
+         .tries = std::max<std::uint64_t>(past.attempts, past.failures),
+         .cause = "the handler " + cause,
+         .consequence = consequence_of(verdict, where, queue_.held().has_group(message))},
+        read_clock());
+}
+
+void consumer_workers::log_rejection(delivery const& d, std::string const& cause)
+{
+    link_.log().on_rejection(message_label(d), cause, source_.peer().redelivers_rejected,
+                             read_clock());
 }
 
 // ---- waiting and stopping
@@ -348,22 +440,18 @@ void consumer_workers::rest(guard& lock, lease const& alive, bool wants_message,
 {
     auto const has_ended = link_.ended() || link_.core().ended();
     if (source_ended_ || (has_ended && !wants_message)) {
-        if (policy_.running() == 0)
+        if (queue_.running() == 0)
             stop(lock);
         return;
     }
-    constexpr auto never = clock_time::max();
-    auto due = std::min(policy_.deadline(now).value_or(never), log_.deadline().value_or(never));
-    if (policy_.is_cut_off() || (!wants_message && policy_.running() == 0))
+    auto due = queue_.deadline(now);
+    if (is_cut_off_ || (!wants_message && queue_.running() == 0))
         due = std::min(due, now + link_check_interval);
-    if (wants_message && !receiving_) {
-        if (policy_.seeks_redelivery())
-            make_room_for_redelivery();
+    if (wants_message && !receiving_)
         await_message(lock, alive);
-    }
     if (wants_message && !stopped_ && std::exchange(redelivery_is_withheld_, false))
         request_redelivery(lock);
-    if (due != never && !has_ended && !stopped_ && (!timer_ || due < timer_due_))
+    if (due != never_due && !has_ended && !stopped_ && (!timer_ || due < timer_due_))
         await_time(lock, alive, due, now);
 }
 
@@ -419,13 +507,19 @@ try {
         return return_held(lock);
     received_ = {};  // A delivery that loses its last handle is released.
     for (auto& each : messages_) each.handle = {};
-    auto const timer = std::exchange(timer_, nullptr);
-    lock.unlock();
-    if (timer)
-        timer->cancel();
-    lock.lock();
+    cancel_timers(lock);
 } catch (std::bad_alloc const&) {
     on_out_of_memory(lock);
+}
+
+void consumer_workers::cancel_timers(guard& lock)
+{
+    std::array const timers{std::exchange(timer_, nullptr), std::exchange(try_watch_, nullptr)};
+    lock.unlock();
+    for (auto const& each : timers)
+        if (each)
+            each->cancel();
+    lock.lock();
 }
 
 /// The consumer ends, and the broker redelivers what is unsettled. `lock` may be held or not.
@@ -450,38 +544,28 @@ try {
 
 void consumer_workers::return_held(guard& lock)
 {
-    struct leftover {
-        delivery handle{};
-        bool has_failed = false;
-    };
-    std::vector<leftover> returned;
-    for (auto at = policy_.held().begin(); at != policy_.held().end();) {
-        auto const message = (at++)->second;
-        if (policy_.is_running(message))
-            continue;
+    std::vector<delivery> returned;
+    for (auto const& waiting = queue_.held().waiting(); !waiting.empty();) {
+        auto const message = waiting.first();
         if (auto d = std::exchange(messages_[message].handle, {}); d && d.settled())
-            log_.on_dropped(messages_[message].label);
+            link_.warn("dropped messages",
+                       ", message " + messages_[message].label
+                           + ": the consumer has ended, so the presettled message is dropped");
         else if (d)
-            returned.push_back({std::move(d), policy_.has_failed_here(message)});
-        policy_.on_lost(message, {});
+            returned.push_back(std::move(d));
+        queue_.on_lost(message, read_clock());
     }
     if (received_)
-        returned.push_back({std::exchange(received_, {})});
-    log_.write_summary();
-    auto const timer = std::exchange(timer_, nullptr);
+        returned.push_back(std::exchange(received_, {}));
+    link_.log().flush();
     lock.unlock();
     // With credit left they would come straight back, and a broker counts those that cross the
     // detach.
     if (!returned.empty() && !link_.source().profile().returns_by_detach)
         link_.credit().request(flow_request::set);
-    for (auto const& each : returned)
-        if (each.has_failed)
-            source_.hand_over(each.handle);
-        else
-            give_back(each.handle, return_cause::link_end);
-    if (timer)
-        timer->cancel();
+    for (auto const& each : returned) give_back(each, return_cause::link_end);
     lock.lock();
+    cancel_timers(lock);
 }
 
 void consumer_workers::on_ended()
@@ -501,15 +585,14 @@ bool consumer_workers::needs_handler(guard& lock, slot message)
 {
     auto& d = messages_[message].handle;
     if (is_taken_back(d)) {
-        d = {};
-        policy_.on_lost(message, read_clock());
+        drop(message, read_clock());
         return false;
     }
     delivery_core::of(d).set_unseen(false);
     if (!messages_[message].may_be_skipped || !has_expired(d))
         return true;
     auto const expired = std::exchange(d, {});
-    policy_.on_expired(message, read_clock());
+    queue_.on_lost(message, read_clock());
     lock.unlock();
     skip_expired(expired);
     lock.lock();
@@ -575,7 +658,6 @@ boost::asio::awaitable<void> consumer_workers::run_coroutines(lease alive, slot 
 void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
                                  std::exception_ptr thrown)
 {
-    using custody = consumer_policy::custody;
     if (thrown) {
         std::string cause;
         try {  // Its destructor is the application's code, and runs before the lock is taken.
@@ -599,52 +681,48 @@ void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
     if (done != handling::none)
         watch_transaction(message, d);
     if (done == handling::rejected)
-        note_rejection(message, d, rejection_by_handler(d));
+        log_rejection(d, rejection_by_handler(d));
     if (done != handling::none && done != handling::accepted)
-        return policy_.on_declined(message, now);
+        return queue_.on_declined(message, now);
     succeeded_at_ = now;
     if (std::exchange(last_success_tick_, now) != now)
         last_success_ = std::chrono::system_clock::now();
-    policy_.on_success(message, now);
+    queue_.on_success(message, now);
 }
 
 void consumer_workers::watch_transaction(slot message, delivery const& d)
 {
     auto const& transaction = delivery_core::of(d).transaction;
     if (transaction && transaction->result() != transaction_posts::ending::committed)
-        undecided_.add(transaction, {source_.identify(d, sections_of(d)), policy_.history(message),
-                                     message_label(d)});
+        undecided_.add(transaction,
+                       {source_.identify(d), queue_.history(message), message_label(d)});
 }
 
 void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
-                                  std::string const& cause, consumer_policy::custody where)
+                                  std::string const& cause, custody where)
 {
-    using custody = consumer_policy::custody;
-    auto identity = source_.identify(d, sections_of(d));
-    identity.is_releasable = where == custody::here && source_.is_releasable(d);
-    identity.is_counted = delivery_core::of(d).is_counted.load(std::memory_order_relaxed);
-    auto const label = message_label(d);
+    auto const identity = source_.identify(d);
+    auto label = message_label(d);
     lock.lock();
     if (is_broken_)
         return;
-    auto const now = read_clock();
     ++failed_tries_;
-    messages_[message].label = label;
-    identity.is_releasable = identity.is_releasable && !stopped_;
-    auto const ruling = policy_.on_failure(message, identity, where, now, prefetched());
-    log_.on_failure(label, cause, ruling, where, now);
+    messages_[message].label = std::move(label);
+    messages_[message].is_reported_as_long = false;
+    queue_.set_halted(is_paused_ || is_cut_off_ || stopped_);
+    queue_.set_prefetched(prefetched());
+    auto const verdict = queue_.on_failure(message, identity, where, read_clock());
+    log_failure(message, cause, where, verdict);
     if (where == custody::rolled_back && source_.peer().withholds_rolled_back)
         redelivery_is_withheld_ = true;
     if (where == custody::consumed && handling_of(d) == handling::rejected)
-        note_rejection(message, d, rejection_by_handler(d));
-    if (ruling.what == failure_verdict::reject)
-        reject(lock, message, ruling.attempts, cause);
-    else if (ruling.what == failure_verdict::release)
-        send_back(lock, message, source_.sharing_cause());
-    else if (ruling.what == failure_verdict::gone)
-        messages_[message].handle = {};
-    else
-        let_others_pass(message);
+        log_rejection(d, rejection_by_handler(d));
+    switch (verdict) {
+    case failure_verdict::keep: return let_others_pass(message);
+    case failure_verdict::reject: return reject(lock, message, cause);
+    case failure_verdict::give_back: return send_back(lock, message, return_cause::failure);
+    case failure_verdict::gone: messages_[message].handle = {};
+    }
 }
 
 void consumer_workers::send_back(guard& lock, slot message, return_cause cause)
@@ -655,20 +733,12 @@ void consumer_workers::send_back(guard& lock, slot message, return_cause cause)
     lock.lock();
 }
 
-void consumer_workers::note_rejection(slot message, delivery const& d, std::string const& cause)
+void consumer_workers::reject(guard& lock, slot message, std::string const& cause)
 {
-    auto const is_redelivered = source_.peer().redelivers_rejected;
-    log_.on_rejection(message_label(d), cause, is_redelivered, read_clock());
-    if (is_redelivered)
-        expect_again(message, d);
-}
-
-void consumer_workers::reject(guard& lock, slot message, std::uint64_t attempts,
-                              std::string const& cause)
-{
+    auto const attempts = queue_.history(message).attempts;
     auto const d = std::exchange(messages_[message].handle, {});
     auto const reason = "attempt " + std::to_string(attempts) + ": the handler " + cause;
-    note_rejection(message, d, reason);
+    log_rejection(d, reason);
     lock.unlock();
     std::ignore =
         d.try_reject({.condition = condition::internal_error, .description = as_utf8(reason)});

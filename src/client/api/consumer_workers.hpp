@@ -1,9 +1,7 @@
-// Carries out the steps of a consumer's policy on the handler threads.
+// Carries out the steps of a consumer's retry_queue on the handler threads.
 #pragma once
 
-#include "client/api/consumer_log.hpp"
 #include "client/api/consumer_source.hpp"
-#include "client/api/undecided_work.hpp"
 #include "client/threads/library_reply.hpp"
 
 #include <sluice/client/consumer.hpp>
@@ -39,14 +37,13 @@ public:
 
 private:
     using guard = std::unique_lock<std::mutex>;
-    using slot = consumer_policy::slot;
+    using slot = message_slot;
     struct taken_message {
         delivery handle{};
-        std::string label{};  ///< once it has failed
+        std::string label{};  ///< once it has failed or had to wait
         exemption exempt = exemption::none;
-        bool is_watched = false;         ///< its slot is in watched_
-        bool is_expected_again = false;  ///< the policy knows of its rejection
-        bool may_be_skipped = false;     ///< it has a `ttl`, and `skip_expired` is set
+        bool is_reported_as_long = false;  ///< its current try
+        bool may_be_skipped = false;       ///< it has a `ttl`, and `skip_expired` is set
     };
     /// How long a worker has had its thread.
     struct slice {
@@ -60,21 +57,23 @@ private:
     void work(lease const& alive);
     std::optional<slot> next_try(guard& lock, lease const& alive, slice& used);
     bool must_yield(slice& used, clock_time now);
-    consumer_policy::step next_step(clock_time now);
-    consumer_policy::step admit(delivery d, clock_time now);
-    void expect_early_rejections();
-    void expect_again(slot message, delivery const& d);
+    retry_queue::step next_step(clock_time now);
+    retry_queue::step admit(delivery d, clock_time now);
     void review_transactions(clock_time now);
     bool drop_lost(clock_time now);
+    void drop(slot message, clock_time now);
     void let_others_pass(slot message);
-    void make_room_for_redelivery();
     void request_redelivery(guard& lock);
     std::size_t prefetched() const noexcept;
+    void report_limits(clock_time now);
+    clock_time report_long_tries(clock_time now);
+    void watch_tries(guard& lock, clock_time delay);
     void update_prefetch(clock_time now);
     void rest(guard& lock, lease const& alive, bool wants_message, clock_time now);
     void await_message(guard& lock, lease const& alive);
     void await_time(guard& lock, lease const& alive, clock_time due, clock_time now);
     void stop(guard& lock);
+    void cancel_timers(guard& lock);
     void return_held(guard& lock);
     void on_out_of_memory(guard& lock);
 
@@ -84,12 +83,14 @@ private:
     boost::asio::awaitable<void> run_coroutines(lease alive, slot first);
     void watch_transaction(slot message, delivery const& d);
     void send_back(guard& lock, slot message, return_cause cause);
-    void reject(guard& lock, slot message, std::uint64_t attempts, std::string const& cause);
-    void note_rejection(slot message, delivery const& d, std::string const& cause);
+    void reject(guard& lock, slot message, std::string const& cause);
+    void log_rejection(delivery const& d, std::string const& cause);
+    void log_failure(slot message, std::string const& cause, custody where,
+                     failure_verdict verdict);
     /// These two take the lock.
     void on_result(guard& lock, slot message, delivery const& d, std::exception_ptr thrown);
     void on_failure(guard& lock, slot message, delivery const& d, std::string const& cause,
-                    consumer_policy::custody where);
+                    custody where);
 
     receiver_core& link_;
     consumer_handler handler_;
@@ -98,24 +99,27 @@ private:
     std::size_t const concurrency_;
     std::uint32_t const fixed_prefetch_;  // 0: adaptive
     bool const skips_expired_;
+    bool const orders_groups_;
     consumer_source const source_;
-    std::size_t const unseen_max_;
     std::weak_ptr<void> lease_;
 
     mutable std::mutex mutex_;  // guards the members below
-    consumer_policy policy_;
-    consumer_log log_;
+    retry_queue queue_;
     undecided_work undecided_;
     std::vector<taken_message> messages_;  // by slot
-    std::vector<slot> watched_;  // may be running, on a broker that redelivers rejected messages
-    delivery received_;          // comes before the messages of the inbox
+    delivery received_;                    // comes before the messages of the inbox
     std::shared_ptr<step_canceller> timer_;
     clock_time timer_due_{};
+    std::shared_ptr<step_canceller> try_watch_;  // the timer that looks for long tries
+    bool is_paused_ = false;
+    bool is_cut_off_ = false;  // the link of the held messages is down
+    bool has_reported_threads_ = false;
+    bool has_reported_bytes_ = false;
     bool worker_queued_ = false;
     bool receiving_ = false;
     bool source_ended_ = false;
     bool stopped_ = false;
-    bool is_broken_ = false;  // a step was left half done, so the policy may be inconsistent
+    bool is_broken_ = false;  // a step was left half done, so queue_ may be inconsistent
     failure_ptr failure_;
     bool keeps_prefetch_ = false;
     std::size_t prefetch_max_ = SIZE_MAX;

@@ -100,10 +100,7 @@ bytes_view delivery::tag() const noexcept { return core_->tag.view(); }
 delivery_number delivery::id() const noexcept { return core_->id; }
 std::uint32_t delivery::message_format() const noexcept { return core_->message_format; }
 std::uint32_t delivery::attempts() const noexcept
-{
-    core_->is_counted.store(true, std::memory_order_relaxed);
-    return core_->attempts();
-}
+{ return core_->attempts(); }
 bool delivery::settled() const noexcept { return core_->settled; }
 bool delivery::stale() const noexcept
 {

@@ -33,14 +33,6 @@ prepared_message encode_reply(message& m)
 
 }  // namespace
 
-void reject_request(delivery const& request, amqp_error why)
-{
-    if (request.answered())
-        return;
-    delivery_core::of(request).paced = true;
-    std::ignore = request.try_reject(std::move(why));
-}
-
 reply_route::reply_route(sender to, std::shared_ptr<session_core> on,
                          std::optional<sender_options> reopen,
                          std::shared_ptr<responder_status> status)
@@ -154,8 +146,8 @@ void reply_route::on_sent(sender const& link, pending&& p, std::error_code code,
     if (o.code() || ended || refused || code == error::link_detached_by_peer)
         std::ignore = p.request.try_accept();
     else if (code == error::message_size_exceeded)
-        reject_request(p.request, {.condition = condition::internal_error,
-                                   .description = "the reply is too large"});
+        std::ignore = p.request.try_reject(
+            {.condition = condition::internal_error, .description = "the reply is too large"});
     else
         give_back(p.request, return_cause::unwanted);
 }

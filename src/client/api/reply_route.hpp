@@ -12,10 +12,6 @@
 
 namespace sluice::client::detail {
 
-/// Rejects `request`, after a backoff if its source would deliver it again at once.
-/// @pre no other thread is settling it
-void reject_request(delivery const& request, amqp_error why);
-
 /// Shared by the handler and the requests in progress; the reply link closes with the last of them.
 /// Requests are settled on the I/O thread, so that this waits behind no handler. Thread-safe.
 class reply_route : public std::enable_shared_from_this<reply_route> {

@@ -124,7 +124,7 @@ void incoming_request::reject(amqp_error why) const
 {
     detail::require_none(detail::prepare_to_send(why));
     if (state_->take())
-        detail::reject_request(state_->delivery, std::move(why));
+        std::ignore = state_->delivery.try_reject(std::move(why));
 }
 
 namespace detail {
@@ -143,7 +143,8 @@ responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> r
             return skip_expired(asked->delivery);
         if (malformed) {
             log_failed_request(asked->delivery, malformed.message());
-            return reject_request(asked->delivery, {.condition = condition::decode_error});
+            std::ignore = asked->delivery.try_reject({.condition = condition::decode_error});
+            return;
         }
         h(incoming_request{std::move(asked)});
     });

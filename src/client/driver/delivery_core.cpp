@@ -3,7 +3,6 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/receiving/failure_log.hpp"
-#include "client/state/failing_message.hpp"
 #include "codec/lenient_decoding.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -108,7 +107,19 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
     d->dropped = !d->settled;
     if (d->failed)
         failure_log::on_failure(*d);
+    auto const was_slow_retry = d->failed && d->retried_at && read_clock() > *d->retried_at;
     d->link->core().push_outcome(last);
+    if (was_slow_retry)
+        d->link->postpone_retries();
+}
+
+bool delivery_core::try_postpone() noexcept
+{
+    if (local_failures.load(std::memory_order_relaxed) == 0 || claim())
+        return false;
+    outcome = outcome_kind::released;
+    failed = dropped = is_postponed = true;
+    return true;
 }
 
 std::shared_ptr<void const> delivery_core::lend_body()
@@ -120,7 +131,7 @@ std::shared_ptr<void const> delivery_core::lend_body()
 void delivery_core::undo_drop() noexcept
 {
     outcome = outcome_kind::none;
-    failed = dropped = false;
+    failed = dropped = is_postponed = false;
     handles_.store(1, std::memory_order_relaxed);
     answered.store(false, std::memory_order_release);
 }
@@ -146,11 +157,6 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
         return make_error_code(error::invalid_state);
     if (auto const refused = claim())
         return refused;
-    // Beyond this delivery count, the queue probably has no delivery limit.
-    constexpr std::uint32_t prompt_rejections_max = 128;
-    if (kind == outcome_kind::rejected && link->source().profile().redelivers_rejected
-        && attempts() - local_failures.load(std::memory_order_relaxed) >= prompt_rejections_max)
-        paced = true;
     outcome = kind;
     transaction = std::move(in);
     has_transaction.store(transaction != nullptr, std::memory_order_release);

@@ -56,6 +56,8 @@ public:
     void add_handle() noexcept { handles_.fetch_add(1, std::memory_order_relaxed); }
     /// The last handle releases a delivery that has no outcome.
     static void drop_handle(delivery_core* d) noexcept;
+    /// Claims a retry that waits in the inbox, as if it had been dropped. The caller queues it.
+    bool try_postpone() noexcept;
     /// Makes it ready for a new first handle. On the strand. @pre drop_handle() has queued it
     void undo_drop() noexcept;
     bool has_handles() const noexcept { return handles_.load(std::memory_order_acquire) > 0; }
@@ -99,6 +101,11 @@ public:
     /// Whether the peer would end the session for this state.
     bool is_refused(raw_value state) const;
     raw_value encoded_outcome() const noexcept;
+    /// Also that inside a transaction's state. On the strand.
+    outcome_kind given_outcome() const noexcept
+    {
+        return stated == outcome_kind::none ? outcome : stated.load();
+    }
     /// Takes an encoded state as its outcome. @pre the caller has claimed it
     void set_outcome_state(bytes encoded_state);
     bool is_transactional() const noexcept
@@ -113,7 +120,8 @@ public:
     delivery_number const id;
     std::uint32_t const message_format;
     clock_time arrived{};  ///< in the session's buffer; set before it enters the inbox
-    clock_time retried_at{};  ///< when the application took it again; set before it has a handle
+    /// When the application took it again; set before it has a handle.
+    std::optional<clock_time> retried_at;
 
     bool const is_streamed;
     bool const is_in_parts;  ///< its body stays with the engine, and streamed_reads serves it
@@ -129,13 +137,13 @@ public:
 
     /// The tries that have failed in this process, and that the header's count does not include.
     std::atomic<std::uint32_t> local_failures{0};
-    /// The application has asked for them, so a return that would lose the count is avoided.
-    std::atomic<bool> is_counted{false};
 
     /// The kind of an outcome that was given as an encoded state, also inside a transaction's. Any
     /// thread may read it, unlike `outcome`.
     std::atomic<outcome_kind> stated{outcome_kind::none};
 
+    /// The sender has taken back this one delivery, and the link goes on.
+    std::atomic<bool> withdrawn{false};
     /// The outcome with which the sender has settled it, if that has made it stale.
     std::atomic<outcome_kind> taken_back_as{outcome_kind::none};
 
@@ -143,7 +151,7 @@ public:
     outcome_kind outcome = outcome_kind::none;
     bool dropped = false;           ///< its last handle was destroyed while it was unsettled
     bool failed = false;            ///< an exception did that
-    bool paced = false;             ///< its rejection gets a backoff if the source redelivers it
+    bool is_postponed = false;      ///< it counts as failed, but its retry has not begun
     way_back way = way_back::keep;  ///< if the client returns it
     backoff on_drop = backoff::if_repeated;  ///< set before the application has a handle
     bytes outcome_state;
@@ -153,6 +161,7 @@ public:
     engine::incoming_delivery* incoming;   ///< null unless the engine has it
     std::uint64_t key = 0;                 ///< in the ledger
     std::optional<std::int64_t> position;  ///< in a log
+    std::optional<std::size_t> retry_slot;  ///< if its receiver keeps it after a failure
     std::unique_ptr<stream_remainder> remainder;
     bool counted = false;   ///< its outcome
     exemption exempt = exemption::none;

@@ -4,7 +4,9 @@
 #include "client/driver/management_link.hpp"
 #include "client/driver/receiving/failure_log.hpp"
 #include "client/driver/receiving/stream_probe.hpp"
+#include "client/state/returned_messages.hpp"
 #include "client/state/subscription_rules.hpp"
+#include "client/threads/library_reply.hpp"
 #include "codec/flatten.hpp"
 #include "io/memory_limit.hpp"
 
@@ -54,7 +56,8 @@ receiver_counters receiver_core::counters() const noexcept
     receiver_counters out{tally_.received(), unsettled_.count(), ended() ? 0 : credit_.published()};
     if (adaptive())
         adaptive()->read(out);
-    out.stalled = !ended() && is_stalled_.load(std::memory_order_relaxed);
+    auto const stalls_at = stalls_at_.load(std::memory_order_relaxed);
+    out.stalled = !ended() && stalls_at != never_due && read_clock() >= stalls_at;
     return out;
 }
 
@@ -362,11 +365,12 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
 }
 
 /// RabbitMQ 4.3 takes deliveries back after a consumer timeout, and sends no more until they are
-/// settled. One that is not in the inbox yet is left to admit().
+/// settled and a flow has followed. One that is not in the inbox yet is left to admit().
 void receiver_core::on_withdrawn(engine::incoming_delivery& d)
 {
     if (auto const known = unsettled_.find(d)) {
         unsettled_.on_withdrawn(known);
+        engine()->request_flow();
         ++withdrawn_;
     }
     core().schedule_flush(shared_from_this());
@@ -405,7 +409,8 @@ void receiver_core::on_events_done()
     }
 }
 
-/// @returns nothing for a message that the peer has taken back, or a replayed one that was settled
+/// @returns nothing for a message that the peer has taken back, or that comes again after its
+/// outcome
 delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link, arrival const& next)
 {
     auto& d = *next.delivery;
@@ -413,6 +418,8 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link, ar
     if (auto const withdrawn = is_taken_back(d); withdrawn || !source_.admit(d, position)) {
         credit_.on_discarded(next.own_credit);
         std::ignore = engine()->settle(d, {withdrawn ? encoded_released : encoded_accepted});
+        if (withdrawn)
+            engine()->request_flow();
         return nullptr;
     }
     delivery_ref made{new delivery_core{link, d}};
@@ -421,6 +428,10 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link, ar
     if (position)
         made->position = *position;
     unsettled_.add(made);
+    if (!unsettled_.failed().screen(made)) [[unlikely]] {
+        credit_.on_discarded(next.own_credit);
+        return nullptr;
+    }
     if (auto* const observer = core().observed())
         observer->tell(observed_delivery{facts(), made->visible_body().size()});
     return made;
@@ -516,6 +527,24 @@ void receiver_core::hand_out_again(delivery_ref const& d)
     inbox_.put_back(d);
     on_traffic();
     serve();
+}
+
+/// The caller does it, because it may take the next retry before the strand has seen the failure.
+[[gnu::noinline]] void receiver_core::postpone_retries() noexcept
+try {
+    auto retries = inbox_.extract_if([](delivery_core& d) { return d.try_postpone(); });
+    while (!retries.empty()) core().push_outcome(retries.pop());
+    request_refill();
+} catch (std::bad_alloc const&) {
+    net::detail::terminate_without_memory("postponing retries");
+}
+
+void receiver_core::flush_log_later()
+{
+    core().post([link = self()](connection_core& on) {
+        on.start_sleep(retry_log::summary_delay,
+                       continue_with<>([link](std::error_code, failure_ptr const&) { link->log_.flush(); }));
+    });
 }
 
 [[gnu::noinline]] void receiver_core::request_refill()

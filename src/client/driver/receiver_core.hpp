@@ -11,6 +11,7 @@
 #include "client/driver/receiving/source_tracker.hpp"
 #include "client/driver/receiving/streamed_reads.hpp"
 #include "client/driver/receiving/unsettled_deliveries.hpp"
+#include "client/retries/retry_log.hpp"
 
 #include <sluice/client/receiver.hpp>
 
@@ -67,8 +68,11 @@ public:
         if (adaptive())
             adaptive()->limit_stock(count);
     }
-    /// For a dispatcher, whose failed messages this receiver does not see.
-    void set_stalled(bool is) noexcept { is_stalled_.store(is, std::memory_order_relaxed); }
+    /// From this time on, receiver_counters::stalled is true.
+    void set_stalls_at(clock_time at) noexcept { stalls_at_.store(at, std::memory_order_relaxed); }
+    /// A retry has failed, so those in the inbox wait for the end of the rest that follows.
+    void postpone_retries() noexcept;
+    retry_log& log() noexcept { return log_; }
     /// For how many messages a pending receive stands.
     void set_free_workers(std::uint32_t count);
 
@@ -208,11 +212,12 @@ private:
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();
     void queue_handler();
+    void flush_log_later();
 
     receiver_options options_;
     std::shared_ptr<gate> const gate_ = std::make_shared<gate>(completions()->handlers());
     std::atomic<bool> taken_back_{false};  // the peer has its unsettled messages again
-    std::atomic<bool> is_stalled_{false};
+    std::atomic<clock_time> stalls_at_{never_due};
     receiver_credit credit_{*this, options_};
 
     [[maybe_unused]] cache_gap before_inbox_;
@@ -225,6 +230,7 @@ private:
     source_tracker source_{*this, options_};
     unsettled_deliveries unsettled_{*this, options_};
     streamed_reads reads_{*this};
+    retry_log log_{core().container().log(), refers_to(), [this] { flush_log_later(); }};
     link_state_watch link_state_;
     empty_watch emptiness_{*this};
     receiver_end ending_{*this, options_, inbox_, backlog_};

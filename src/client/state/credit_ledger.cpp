@@ -171,8 +171,8 @@ void credit_ledger::on_released(std::uint32_t count) noexcept
 std::size_t credit_ledger::limit_of(exemption reason) const noexcept
 {
     switch (reason) {
-    case exemption::kept:
-    case exemption::refused: return failed_max;
+    case exemption::kept: return failed_max;
+    case exemption::refused:
     case exemption::retried: return retried_max;
     case exemption::unseen: return unseen_max_;
     case exemption::committing:  // The application has answered it, and may need more to commit.

@@ -67,8 +67,8 @@ enum class exemption : std::uint8_t {
 ///     exemption exceeds its limit.
 class credit_ledger {
 public:
-    static constexpr std::size_t failed_max = 1'024;  ///< for `kept`, and for `refused`
-    static constexpr std::size_t retried_max = 65'536;
+    static constexpr std::size_t failed_max = 1'024;    ///< for `kept`
+    static constexpr std::size_t retried_max = 65'536;  ///< also for `refused`
 
     /// What the engine has now.
     struct link_counts {

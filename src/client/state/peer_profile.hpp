@@ -98,7 +98,6 @@ struct peer_profile {
     bool may_delete_released = false;
     bool mishandles_modified = false;
     bool omits_modified_from_outcomes = false;
-    bool keeps_modified_annotations = false;
     bool resends_without_credit = false;
     bool fails_on_early_outcome = false;
     bool redelivers_rejected = false;

@@ -589,11 +589,10 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour = "It stops reading a queue's messages from disk while the unsettled ones "
                      "exceed a size limit.",
-        .remedy = "A consumer's failed messages stay unsettled. If they may "
-                  "have reached that limit, [its "
-                  "status](../guides/service.md#monitoring-and-pausing) reports `stalled`.",
+        .remedy = "A consumer's failed messages stay unsettled. It logs a warning when they "
+                  "approach that limit.",
         .broker = "artemis",
-        .test = "ArtemisService.AConsumerIsStalledWhenItsFailedMessagesStopThePaging",
+        .test = "ArtemisService.AConsumerWarnsWhenItsFailedMessagesCanStopThePaging",
     },
     {
         SLUICE_SWITCH(needs_session_flow_to_resume),
@@ -715,18 +714,6 @@ inline constexpr row table[] = {
         .test = "BrokerJQueue.AStreamedHandlerThatThrowsReachesTheDeliveryLimit",
     },
     {
-        SLUICE_SWITCH(keeps_modified_annotations),
-        .peers = node,
-        .behaviour = "It redelivers a message with the annotations of its `modified` outcome, and "
-                     "counts that delivery only if `delivery-failed` was set.",
-        .remedy =
-            "When a consumer stops, it returns its failed messages with an "
-            "annotation and no delivery counted. [The next "
-            "consumer](../guides/service.md#restarts) then knows that they have failed before.",
-        .broker = "sluice",
-        .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
-    },
-    {
         SLUICE_SWITCH(resends_without_credit),
         .peers = classic,
         .behaviour = "It can send a released message straight back, although the credit is 0.",
@@ -751,8 +738,8 @@ inline constexpr row table[] = {
         .peers = broker_j,
         .behaviour =
             "It treats `rejected` as a failed delivery, and delivers the message again at once.",
-        .remedy = "Pauses after a rejection, to avoid a busy loop. A consumer recognises the "
-                  "redelivered message, and rejects it again without calling the handler.",
+        .remedy = "The receiver recognises the redelivered message, and rejects it again without "
+                  "handing it out. After 128 deliveries it pauses, to avoid a busy loop.",
         .broker = "broker-j",
         .test = "BrokerJResponder.BacksOffWhenItsHandlerRejects",
     },
@@ -764,7 +751,7 @@ inline constexpr row table[] = {
             "prefetched.",
         .remedy =
             "Releases no message for other receivers unless you set `release_surplus`, and "
-            "[waits longer](../guides/service.md#returning-a-message-to-the-broker) before "
+            "[waits longer](../guides/failures.md#returned-messages) before "
             "retrying a returned message. A stopping consumer returns all its messages together, "
             "by detaching.",
         .broker = "rabbitmq4",
@@ -785,18 +772,17 @@ inline constexpr row table[] = {
         .peers = classic,
         .behaviour = "It sends a released message again with its whole TTL, even if that has run "
                      "out. Its dead letters keep their TTL.",
-        .remedy = "Refuses an expired message, which makes it a dead letter. That would delete it "
-                  "from a dead-letter queue, so nothing is skipped if the address contains `DLQ`.",
+        .remedy = "A consumer or responder skips no message of a queue as expired. A release would "
+                  "have no effect, and a refusal would delete a dead letter.",
         .broker = "activemq",
-        .test = "AnyBrokerLosses.AMessageThatExpiresWhileItFailsStaysSkipped",
+        .test = "AnyBrokerLosses.AMessageThatExpiresWhileItFailsIsSkippedIfTheBrokerCanExpireIt",
     },
     {
         SLUICE_SWITCH(times_out_unsettled),
         .peers = rabbitmq3,
         .behaviour = "It ends the session when a message has been unsettled for "
                      "`consumer_timeout`, 30 minutes by default.",
-        .remedy = "Returns a failed message after 20 minutes, and retries it when it comes again. "
-                  "A consumer does so after `retry_for` if the queue cannot have a delivery limit.",
+        .remedy = "Releases a held message after 20 minutes, and goes on when it comes again.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AFailingMessageDoesNotRunIntoTheConsumerTimeout",
     },
@@ -807,7 +793,7 @@ inline constexpr row table[] = {
                      "delivery limit.",
         .remedy = "If the source is durable or named `/amq/queue/NAME`, it may be a quorum queue. "
                   "A consumer then assumes a limit, and [waits "
-                  "longer](../guides/service.md#returning-a-message-to-the-broker) before retrying "
+                  "longer](../guides/failures.md#returned-messages) before retrying "
                   "a returned message.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AConsumerDoesNotUseUpAHiddenDeliveryLimit",
@@ -903,7 +889,7 @@ inline constexpr row table[] = {
                      "delivery, outcome or drain.",
         .remedy = "A consumer drains the link to trigger the redelivery.",
         .broker = "activemq",
-        .test = "AnyBrokerConsumer.KeepsTheOrderOfOneWorkerAcrossRollbacks",
+        .test = "AnyBrokerConsumer.KeepsTheOrderOfAGroupAcrossRollbacks",
     },
     {
         SLUICE_SWITCH(transacts_only_accepted),

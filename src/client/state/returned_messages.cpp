@@ -48,39 +48,4 @@ std::uint64_t fingerprint_of(bytes_view encoded_message, bool with_annotations)
     return hash_of_parts({decode(after_header, skipped) ? encoded_message : after_header});
 }
 
-message_identity identity_of(bytes_view encoded_message, message_view const& sections,
-                             peer_profile const& peer, bool may_count_unseen)
-{
-    map_reader const annotations{sections.message_annotations};
-    message_identity out{.fingerprint = fingerprint_of(encoded_message, false),
-                         .has_id = !is_null(sections.properties.message_id),
-                         .delivery_count = sections.header.prior_deliveries()};
-    // Other brokers pass on the producer's value, and a stream does not know.
-    if (peer.sets_first_acquirer && is_null(annotations.find("x-stream-offset")))
-        out.redelivered = !sections.header.is_first_acquirer();
-    out.came_before =
-        out.delivery_count > 0
-        || (peer.counts_returned_messages && !sections.header.is_first_acquirer())
-        || (peer.keeps_modified_annotations && !is_null(annotations.find(handover_annotation)));
-    // Of RabbitMQ's queues, only a quorum queue has a delivery limit, and only it adds this count.
-    out.return_was_counted =
-        out.came_before
-        && (may_count_unseen || as_integer(annotations.find("x-delivery-count")).value_or(0) > 0);
-    return out;
-}
-
-bool dropped_messages::is_repeated(drop const& d)
-{
-    auto const hash = fingerprint_of(d.encoded_message, false);
-    if (d.now - began_ >= memory) {
-        next_numbers_.clear();
-        began_ = d.now;
-    }
-    if (auto const known = next_numbers_.find(hash); known != next_numbers_.end())
-        return d.number >= known->second;
-    if (next_numbers_.size() < size_max)
-        next_numbers_.emplace(hash, d.next_number);
-    return false;
-}
-
 }  // namespace sluice::client::detail

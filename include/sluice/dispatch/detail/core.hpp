@@ -101,8 +101,8 @@ public:
     virtual bool answered_in_transaction(item const&) const { return false; }
     /// Whether it has an outcome that a detach of its link leaves in effect.
     virtual bool outlasts_detach(item const& it) const { return answered(it); }
-    /// It is next for its consumer. @returns false if this call has settled it instead
-    virtual bool screen(item&) { return true; }
+    /// It is next for its consumer.
+    virtual void on_next(item&) {}
     virtual validity validity_of(item const& it) const = 0;
     /// The same for each delivery of one message.
     virtual std::uint64_t fingerprint(item const& it) const = 0;

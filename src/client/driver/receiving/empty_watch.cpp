@@ -94,7 +94,7 @@ void empty_watch::on_answer(bool answered, bool is_quiet)
     if (!check_ || link_.ended() || link_.abandoned())
         return;
     round_trip_ = std::min(round_trip_, std::chrono::floor<milliseconds>(now() - asked_at_));
-    if (!is_quiet || link_.unsettled().has_failed())
+    if (!is_quiet || link_.unsettled().failed().holds_any())
         check_->on_traffic();
     check_->on_drained(answered, now());
     if (!check_->is_empty() && !check_->is_unanswered())

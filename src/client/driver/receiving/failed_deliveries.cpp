@@ -2,14 +2,41 @@
 #include "client/driver/receiving/failed_deliveries.hpp"
 
 #include "client/driver/receiver_core.hpp"
+#include "client/retries/retry_status.hpp"
+#include "client/state/returned_messages.hpp"
+
+#include <sluice/codec/codec.hpp>
 
 namespace sluice::client::detail {
 
 failed_deliveries::failed_deliveries(receiver_core& link, receiver_options const& options)
     : link_{link},
-      kept_{options.prefetch_bytes_max, options.failure_backoff_max},
+      options_{options},
       return_delays_{.first = retry_pause{}.first, .max = options.failure_backoff_max}
 {
+}
+
+failed_deliveries::known_messages& failed_deliveries::known()
+{
+    if (!known_)
+        known_ = std::make_unique<known_messages>(
+            retry_queue{{.workers = retry_rules::unknown_workers,
+                         .pause = {.max = options_.failure_backoff_max},
+                         .held_max = credit_ledger::failed_max,
+                         .held_bytes_max = options_.prefetch_bytes_max,
+                         .hold_max = unsettled_time_max(link_.core().profile())}});
+    return *known_;
+}
+
+message_identity failed_deliveries::identify(delivery_core const& d) const
+{
+    return identity_of(d.visible_body(), link_.core().profile());
+}
+
+bool failed_deliveries::holds_any() const noexcept
+{
+    return (known_ && !known_->queue.held().waiting().empty())
+           || std::ranges::any_of(returning_, [](auto const& d) { return d->dropped; });
 }
 
 bool failed_deliveries::is_ending() const
@@ -35,53 +62,130 @@ way_back failed_deliveries::way_for_failed(bool is_stale) const
                       link_.source().profile());
 }
 
-[[gnu::noinline]] void failed_deliveries::on_outcome(delivery_ref const& d, std::uint64_t next_key)
+// ---- messages that come again
+
+void failed_deliveries::on_rejected(delivery_core const& d)
 {
-    auto const is_delayed = backs_off(*d, next_key);
+    if (d.transaction)
+        known().rejected_in_transactions.add(d.transaction, {.identity = identify(d)});
+    else if (!d.is_transactional())
+        known().rejected.remember(identify(d), {.is_rejected = true}, link_.core().now());
+}
+
+[[gnu::noinline]] bool failed_deliveries::recognise(delivery_ref const& d)
+{
+    auto const now = link_.core().now();
+    auto& rejected = known_->rejected;
+    known_->rejected_in_transactions.review(transaction_result::committed, [&](auto const& each) {
+        rejected.remember(each.identity, {.is_rejected = true}, now);
+    });
+    auto rest = d->visible_body();
+    sluice::header first;
+    auto const may_be_rejected =
+        !rejected.empty() && !decode(rest, first) && first.prior_deliveries() > 0;
+    if (d->settled || (!may_be_rejected && known_->queue.memory().empty()))
+        return true;
+    auto const identity = identify(*d);
+    if (rejected.recall(identity, now)) {
+        repeat_rejection(d, identity);
+        return false;
+    }
+    if (auto const past = known_->queue.memory().recall(identity, now)) {
+        d->raise_attempts_to(past->attempts);
+        adopt(d, *past);
+    }
+    return true;
+}
+
+/// Each rejection brings it closer to the delivery limit, which is its only way out of the queue.
+void failed_deliveries::repeat_rejection(delivery_ref const& d, message_identity const& identity)
+{
+    // Beyond this delivery count, the queue probably has no delivery limit.
+    constexpr std::uint32_t prompt_rejections_max = 128;
+    known_->rejected.remember(identity, {.is_rejected = true}, link_.core().now());
+    d->body = {};
+    d->answered = d->counted = true;
+    d->outcome = outcome_kind::rejected;
+    d->set_outcome_state(encoded(delivery_state{rejected{}}));
+    if (identity.delivery_count < prompt_rejections_max || is_ending()
+        || returning_.size() >= credit_ledger::retried_max)
+        return link_.unsettled().settle(d);
+    return_later(d);
+    link_.credit().exempt(*d, exemption::refused);
+}
+
+// ---- deliveries without an outcome
+
+[[gnu::noinline]] void failed_deliveries::on_dropped(delivery_ref const& d)
+{
+    auto const is_delayed = backs_off(*d);
     if (d->incoming && d->is_body_unused() && !d->failed)
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
-    if (is_delayed && !is_ending())
-        hold(d);
-    else
-        end_pause(d);
-}
-
-bool failed_deliveries::backs_off(delivery_core const& d, std::uint64_t next_key)
-{
-    auto const source = link_.source().profile();
-    if (!d.dropped)
-        return d.outcome == outcome_kind::rejected && source.redelivers_rejected;
-    if (d.failed || d.on_drop == delivery_core::backoff::always)
-        return true;
-    if (d.on_drop == delivery_core::backoff::never
-        || !source.redelivers(read_returned(d.visible_body(), false)))
-        return false;
-    if (!dropped_)
-        dropped_ = std::make_unique<dropped_messages>();
-    return dropped_->is_repeated({.encoded_message = d.visible_body(),
-                                  .number = d.key,
-                                  .next_number = next_key,
-                                  .now = link_.core().now()});
-}
-
-void failed_deliveries::hold(delivery_ref const& d)
-{
-    if (d->failed && way_for_dropped(*d) == way_back::keep && link_.unsettled().find(d->key)) {
-        pausing_.emplace(d->key, d);
-        kept_.on_failure(d->key, d->body.size(), d->retried_at, link_.core().now());
-        return review_at(link_.core().now());
-    }
+    if (!is_delayed || is_ending())
+        return end_pause(d);
+    if (d->failed && way_for_dropped(*d) == way_back::keep && link_.unsettled().find(d->key))
+        return keep(d);
     return_later(d);
-    if (d->paced && d->incoming)  // A prefetch full of bad requests would hold up the good ones.
-        link_.credit().exempt(*d, exemption::refused);
     auto const* const who =
         d->on_drop == delivery_core::backoff::always ? "the handler of the " : "a caller of the ";
-    if (d->dropped && !d->failed)
+    if (!d->failed)
         link_.core().container().log()->write(log_level::warning, "unsettled deliveries",
                                               who + link_.refers_to()
                                                   + " dropped a delivery without settling it, so "
                                                     "it is released and comes again; call "
                                                     "accept(), reject(), modify() or release()");
+}
+
+/// A caller may drop a message once. It is a repeat if an equal one was dropped before it arrived.
+bool failed_deliveries::backs_off(delivery_core const& d)
+{
+    if (d.failed || d.on_drop == delivery_core::backoff::always)
+        return true;
+    if (d.on_drop == delivery_core::backoff::never
+        || !link_.source().profile().redelivers(read_returned(d.visible_body(), false)))
+        return false;
+    auto const now = link_.core().now();
+    auto const identity = identify(d);
+    auto const past = known().dropped.recall(identity, now);
+    known_->dropped.remember(identity, past.value_or(failure_history{.first_failure = now}), now);
+    return past && d.arrived >= past->first_failure;
+}
+
+void failed_deliveries::adopt(delivery_ref const& d, failure_history const& past)
+{
+    auto const slot = known().queue.adopt(
+        {.size = d->body.size(),
+         .arrived = d->arrived,
+         .identity = identify(*d),
+         .can_return = link_.source().profile().redelivers(read_returned(d->body, false))},
+        past, link_.core().now());
+    known_->kept.resize(std::max(known_->kept.size(), slot + 1));
+    known_->kept[slot] = d;
+    known_->in_prefetch.insert(d->key);
+    d->retry_slot = slot;
+}
+
+void failed_deliveries::keep(delivery_ref const& d)
+{
+    auto const now = link_.core().now();
+    auto const started = std::exchange(d->retried_at, std::nullopt);
+    if (!d->retry_slot)
+        adopt(d, {});
+    auto& queue = known_->queue;
+    if (d->is_postponed)
+        queue.on_postponed(*d->retry_slot);
+    else
+        queue.on_failure(*d->retry_slot, queue.held()[*d->retry_slot].identity, custody::here, now,
+                         started.value_or(now));
+    review_at(now);
+}
+
+delivery_ref failed_deliveries::take_kept(message_slot slot)
+{
+    auto d = std::exchange(known_->kept[slot], nullptr);
+    d->retry_slot.reset();
+    known_->in_prefetch.erase(d->key);
+    return d;
 }
 
 void failed_deliveries::return_later(delivery_ref const& d)
@@ -105,7 +209,11 @@ void failed_deliveries::return_all()
 void failed_deliveries::flush()
 {
     link_.core().disarm(review_);
-    for (auto const& [key, d] : std::exchange(pausing_, {})) end_pause(d);
+    while (known_ && !known_->queue.held().waiting().empty()) {
+        auto const slot = known_->queue.held().waiting().first();
+        known_->queue.on_lost(slot, link_.core().now());
+        end_pause(take_kept(slot));
+    }
     if (!returning_.empty())
         return_all();
 }
@@ -121,27 +229,38 @@ void failed_deliveries::end_pause(delivery_ref const& d)
             return return_later(d);
         if (d->stale && !link_.credit().ledger().is_drained())
             link_.credit().on_discarded(d->own_credit);
-        if (!d->stale
-            && link_.core().now() - d->arrived >= unsettled_time_max(link_.core().profile()))
-            return link_.unsettled().give_back(d, way_back::release);
     }
     link_.unsettled().give_back(d, way_for_dropped(*d));
 }
 
 [[gnu::noinline]] void failed_deliveries::on_gone(delivery_ref const& d, bool is_stale)
 {
-    using enum kept_messages::ending;
-    auto const is_refusal = [&] {
-        auto const kind = engine::kind_of(d->encoded_outcome());
-        return kind == outcome_kind::rejected || kind == outcome_kind::modified;
-    };
-    auto const has_no_result = is_stale || d->outcome == outcome_kind::released;
-    auto const how = has_no_result ? lost : is_refusal() ? given_up : succeeded;
-    if (pausing_.erase(d->key) > 0)
-        return_later(d);
-    if (kept_.on_end(d->key, how, link_.core().now()))
-        review_at(link_.core().now());
+    auto& queue = known_->queue;
+    auto const now = link_.core().now();
+    auto const kind = is_stale ? outcome_kind::released : d->given_outcome();
+    auto const comes_again = kind == outcome_kind::released || kind == outcome_kind::modified;
+    auto const is_success = !comes_again && kind != outcome_kind::rejected;
+    if (!d->retry_slot) {
+        if (!is_success || !queue.is_in_run())
+            return;
+        queue.on_other_success();
+        return review_at(now);
+    }
+    auto const slot = *d->retry_slot;
+    auto const was_pausing = !queue.is_running(slot);
+    if (was_pausing || comes_again)
+        queue.on_lost(slot, now);
+    else if (is_success)
+        queue.on_success(slot, now);
+    else
+        queue.on_declined(slot, now);
+    auto const gone = take_kept(slot);
+    if (was_pausing)
+        return_later(gone);
+    review_at(now);
 }
+
+// ---- the steps of the retry_queue
 
 void failed_deliveries::review_at(clock_time due)
 {
@@ -156,22 +275,39 @@ void failed_deliveries::review()
 {
     if (is_ending())
         return flush();
+    using enum retry_queue::action;
     link_.mark_active();
-    auto const due = kept_.review(link_.credit().ledger().target(), link_.core().now());
-    for (auto const key : due.exclude)
-        link_.credit().exempt(*link_.unsettled().find(key), exemption::kept);
-    link_.set_stalled(due.is_stalled);
-    if (due.reports_stall)
-        link_.warn("stalled receivers",
-                   " is stalled: it keeps " + std::to_string(kept_.count()) + " failed messages of "
-                       + std::to_string(kept_.bytes())
-                       + " bytes, and requests no more until one is settled; call reject() for a "
-                         "message that can never succeed");
-    if (due.next_review)
-        review_at(*due.next_review);
-    for (auto const key : due.retry)
-        if (auto const paused = pausing_.extract(key))
-            end_pause(paused.mapped());
+    auto& queue = known_->queue;
+    auto const now = link_.core().now();
+    for (auto step = queue.next(now); step.what != wait; step = queue.next(now)) {
+        if (step.what == run) {
+            end_pause(delivery_ref{known_->kept[step.message]});
+        } else if (step.what == release) {
+            queue.on_lost(step.message, now);
+            link_.unsettled().give_back(take_kept(step.message), way_back::release);
+        } else if (!make_room()) {
+            break;
+        }
+    }
+    link_.set_stalls_at(stalls_at(queue));
+    if (auto const oldest = oldest_failed(queue); oldest && queue.is_full())
+        link_.log().on_limit(known_->kept[*oldest]->label(), queue.held().count(),
+                             queue.held().bytes(), now);
+    if (auto const due = queue.deadline(now); due != never_due)
+        review_at(due);
+}
+
+/// A new message can pass a kept one once that has left the prefetch. A prefetch of 1 asks for
+/// order, and other kinds of credit do not count unsettled messages.
+bool failed_deliveries::make_room()
+{
+    auto& keys = known_->in_prefetch;
+    if (keys.empty() || link_.credit().ledger().target() <= 1)
+        return false;
+    link_.credit().exempt(*link_.unsettled().find(keys.extract(keys.begin()).value()),
+                          exemption::kept);
+    known_->queue.on_room_made(link_.core().now());
+    return true;
 }
 
 }  // namespace sluice::client::detail

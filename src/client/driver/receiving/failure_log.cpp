@@ -2,7 +2,6 @@
 #include "client/driver/receiving/failure_log.hpp"
 
 #include "client/driver/receiver_core.hpp"
-#include "client/state/failing_message.hpp"
 
 namespace sluice::client::detail {
 namespace {
@@ -23,8 +22,8 @@ try {
     auto const failures = d.local_failures.fetch_add(1, std::memory_order_relaxed) + 1;
     if (d.on_drop == delivery_core::backoff::never)  // The library itself held it.
         return;
-    failed_try now{.is_reported = is_reported(failures)};
-    if (now.is_reported) {
+    failed_try now{.failures = failures};
+    if (is_reported(failures)) {
         now.label = d.label();
         now.tries = d.attempts();
     }
@@ -50,18 +49,16 @@ void failure_log::on_exception() noexcept
 [[gnu::noinline]] void failure_log::write(bool has_thrown) noexcept
 try {
     auto const failed = *std::exchange(pending_, std::nullopt);
-    if (!failed.is_reported)
+    if (!is_reported(failed.failures))
         return;
     auto const cause = has_thrown ? "the handler " + what_was_thrown()
                                   : std::string{"an exception destroyed its delivery"};
-    auto const line = failure_report{.source = link_.refers_to(),
-                                     .label = failed.label,
-                                     .tries = failed.tries,
-                                     .cause = cause}
-                          .line();
-    link_.core().container().log()->write(has_thrown ? log_level::error : log_level::warning,
-                                          failed.tries == 1 ? "first failures" : "failed messages",
-                                          line);
+    link_.log().on_failure({.label = failed.label,
+                            .failures = failed.failures,
+                            .tries = failed.tries,
+                            .cause = cause,
+                            .level = has_thrown ? log_level::error : log_level::warning},
+                           read_clock());
 } catch (std::bad_alloc const&) {
     return;
 }

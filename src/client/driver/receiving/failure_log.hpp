@@ -38,7 +38,7 @@ private:
     struct failed_try {
         std::string label{};
         std::uint32_t tries = 0;
-        bool is_reported = false;
+        std::uint32_t failures = 0;
     };
 
     void on_exception() noexcept;

@@ -181,7 +181,7 @@ void receiver_credit::steer(std::uint64_t wanted)
 void receiver_credit::steer_for_fetch()
 {
     if (!adaptive_ || !adaptive_->is_on() || engine()->credit() != 0
-        || link_.unsettled().kept().is_at_limit())
+        || link_.unsettled().failed().is_at_limit())
         return;
     std::size_t const size = std::max(adaptive_->policy().controller().window(), 1U);
     steer(size - std::min(size, link_.queued()));
@@ -191,7 +191,7 @@ bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
 {
     auto const flowing = ledger_.is_flowing() && link_.phase() == detail::phase::open && engine()
                          && !engine()->over() && has_reader
-                         && !link_.unsettled().kept().is_at_limit();
+                         && !link_.unsettled().failed().is_at_limit();
     std::optional<adaptive_credit::link_view> link;
     if (flowing)
         link = {.credit = engine()->credit(),
@@ -382,7 +382,7 @@ void receiver_credit::supply_call()
     grant(ledger_.resume());
     // The message that has used the last credit may still be among the engine's events.
     if (ledger_.window() == 0 && engine()->credit() == 0 && !core().engine().has_events()
-        && !is_held_up() && !link_.unsettled().kept().is_at_limit())
+        && !is_held_up() && !link_.unsettled().failed().is_at_limit())
         grant(ledger_.lend());
 }
 

@@ -129,7 +129,7 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
         return;
     if (d->exempt != exemption::none)
         link_.credit().exempt(*d, exemption::none);
-    if (kept().is_watching())
+    if (failed_.is_watching())
         failed_.on_gone(d, status == delivery_status::stale);
     if (status == delivery_status::stale && d->awaited)
         complete_settle(d, stale_failure());
@@ -157,7 +157,7 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
     auto* const incoming = d.incoming;
     auto const presettled = d.settled.load(std::memory_order_relaxed);
     if (!incoming || (d.outcome != outcome_kind::accepted && !presettled) || d.counted || d.awaited
-        || kept().is_watching() || d.transaction || d.position || d.is_in_parts
+        || failed_.is_watching() || d.transaction || d.position || d.is_in_parts
         || d.exempt != exemption::none || link_.abandoned())
         return false;
     auto& link = incoming->link();
@@ -178,9 +178,10 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
 void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
     link_.on_traffic();
-    if (d->dropped || d->paced) [[unlikely]]
-        return failed_.on_outcome(d, ledger_.end_key());
-    if (d->incoming && d->is_body_unused())
+    if (d->dropped) [[unlikely]]
+        return failed_.on_dropped(d);
+    if (d->incoming && d->is_body_unused()
+        && d->stated.load(std::memory_order_relaxed) != outcome_kind::rejected)
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
     if (!try_settle_plainly(*d))
         settle(d);
@@ -219,9 +220,12 @@ void unsettled_deliveries::leave(delivery_ref const& d)
         return leave(d);
     suspend_if_unheard(d);
     auto* const incoming = d->incoming;
-    if (!d->settled && !std::exchange(d->counted, true))
-        link_.counted().add(
-            tally::answered_as(d->stated == outcome_kind::none ? d->outcome : d->stated.load()));
+    if (!d->settled && !std::exchange(d->counted, true)) {
+        link_.counted().add(tally::answered_as(d->given_outcome()));
+        if (d->stated == outcome_kind::rejected && !d->is_streamed
+            && link_.source().profile().redelivers_rejected)
+            failed_.on_rejected(*d);
+    }
     auto const returned =
         d->outcome == outcome_kind::released || d->outcome == outcome_kind::modified;
     if (!returned || incoming)  // One that is given back during an outage is replayed.
@@ -412,6 +416,7 @@ void unsettled_deliveries::on_aborted(delivery_ref const& d)
 
 void unsettled_deliveries::on_withdrawn(delivery_ref const& d)
 {
+    d->withdrawn = true;
     if (d->incoming->settled())
         d->taken_back_as = engine::kind_of(d->incoming->remote_state());
     take_back(d);

@@ -43,9 +43,7 @@ public:
     /// The sender has taken `d` back. It is settled, and stale for the application.
     void on_withdrawn(delivery_ref const& d);
     bool all_have_outcomes() { return ledger_.all_have_outcomes(); }
-    /// Whether a delivery waits for the end of its backoff, and may come again.
-    bool has_failed() const noexcept { return failed_.holds_any(); }
-    kept_messages const& kept() const noexcept { return failed_.kept(); }
+    failed_deliveries& failed() noexcept { return failed_; }
     /// Makes the deliveries stale that are marked as unseen. The caller returns them.
     std::vector<delivery_ref> claim_unseen();
     /// The deliveries that wait for the application's outcome, oldest first.

@@ -1,9 +1,8 @@
-// The messages whose handlers have returned while their transactions were still open.
+// The messages whose outcomes stand in transactions that are still open.
 #pragma once
 
 #include "client/driver/transaction_posts.hpp"
-#include "client/state/consumer_rules.hpp"
-#include "client/state/failure_memory.hpp"
+#include "client/retries/failure_memory.hpp"
 
 #include <map>
 #include <memory>
@@ -12,7 +11,7 @@
 
 namespace sluice::client::detail {
 
-/// A transaction can span several messages, and its rollback is a failure of each. Not thread-safe.
+/// Not thread-safe.
 class undecided_work {
 public:
     struct item {
@@ -21,18 +20,19 @@ public:
         std::string label{};
     };
 
-    /// Beyond its limit, a message gets no backoff after a rollback.
+    /// Beyond its limit, a message is not reported.
     void add(std::shared_ptr<transaction_posts> const& transaction, item handled)
     {
-        if (size_ == consumer_rules::held_in_total_max)
+        if (size_ == credit_ledger::retried_max)
             return;
         by_transaction_[transaction].push_back(std::move(handled));
         ++size_;
     }
 
-    /// Forgets the transactions that have ended, and reports the messages of those that failed.
+    /// Forgets the transactions that have ended, and reports the messages of those with this
+    /// result.
     template <class Function>
-    void review(Function const& on_rolled_back)
+    void review(transaction_posts::ending reported, Function const& report)
     {
         using ending = transaction_posts::ending;
         for (auto at = by_transaction_.begin(); at != by_transaction_.end();) {
@@ -41,8 +41,8 @@ public:
                 ++at;
                 continue;
             }
-            if (result == ending::failed)
-                for (auto const& each : at->second) on_rolled_back(each);
+            if (result == reported)
+                for (auto const& each : at->second) report(each);
             size_ -= at->second.size();
             at = by_transaction_.erase(at);
         }
