@@ -54,6 +54,7 @@ struct scenario {
     std::optional<clock_time> takes_back_after{};  ///< the broker, each delivery by itself
     std::uint32_t rejects_at_try = 0;              ///< the handler gives up by itself; 0: never
     bool is_sampled = false;
+    clock_time sent_every{};  ///< 0: all jobs are there at the start
 };
 
 struct job_record {
@@ -114,7 +115,10 @@ public:
     {
         seen_.jobs.resize(plan.jobs.size());
         for (std::size_t i = 0; i < plan.jobs.size(); ++i) {
-            queue_.push_back(i);
+            if (plan.sent_every == 0ms)
+                queue_.push_back(i);
+            else
+                at(static_cast<long>(i) * plan.sent_every, [this, i] { queue_.push_back(i); });
             seen_.jobs[i].failed_deliveries = plan.jobs[i].delivered_before;
         }
         for (std::size_t i = 0; i < plan.consumers; ++i) consumers_.emplace_back(plan.rules);

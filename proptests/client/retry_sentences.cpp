@@ -209,6 +209,7 @@ TEST(RetrySentence, AMessageThatGoesBackKeepsItsCountAndItsPlace)
         if (!s.rolls_back) {  // Nothing stays in the prefetch, where it has no place.
             s.takes_back_after = 150ms + any_time(s.rules.pause.max);
             s.rules.workers = any_of({2U, 8U});
+            s.sent_every = any_of({0ms, 20ms, 100ms});
         } else if (one_in(3)) {
             s.delivery_limit = 2;
         }
