@@ -72,8 +72,9 @@ if(SLUICE_HAS_NETWORK)
         LIBRARIES Boost::headers Threads::Threads OpenSSL::SSL OpenSSL::Crypto ${SLUICE_SYSTEM_LIBRARIES})
     target_compile_definitions(sluice_net INTERFACE ${SLUICE_ASIO_DEFINITIONS})
     sluice_add_layer(client DEPENDS engine net audit CONTAINS io)
-    # Separate objects, so that a static program has the JSON parser only if it reads connect.json.
+    # Separate objects, so that a static program has the JSON parser only if it reads connect.json or a struct.
     set_source_files_properties(src/client/api/connect_config.cpp src/client/api/json_tree.cpp
+        src/client/api/json_to_amqp.cpp src/client/api/boost_json.cpp
         PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
     if(SLUICE_EDITING)
         sluice_precompile(sluice_client src/client/driver/receiver_core.hpp src/client/driver/sender_core.hpp)

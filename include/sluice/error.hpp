@@ -23,7 +23,7 @@ enum class error {
     missing_mandatory_field = 4,  ///< A mandatory field is null or left out.
     invalid_descriptor = 5,       ///< A described type whose descriptor is not known here.
     too_many_fields = 6,          ///< A list with more elements than its type has fields.
-    nested_too_deep = 7,          ///< More levels of nesting than `decode_depth_max`.
+    nested_too_deep = 7,          ///< More levels than `decode_depth_max`, or than 256 in JSON.
     size_mismatch = 8,            ///< A compound's declared size and its elements disagree.
     too_many_elements = 9,        ///< A declared count that the bytes cannot hold.
     invalid_utf8 = 10,            ///< A string that is not UTF-8.
@@ -31,6 +31,12 @@ enum class error {
     too_large = 12,               ///< The value does not fit the destination.
     trailing_bytes = 13,          ///< Bytes after the end of what was to be decoded.
     invalid_section_order = 14,   ///< Message sections out of order, twice or mixed. [3.2]
+
+    // as<T>(); the text has the field's path
+    field_missing = 15,       ///< The body lacks a member that is not optional.
+    field_wrong_type = 16,    ///< A field's type does not convert to the member's.
+    field_out_of_range = 17,  ///< The member cannot hold the field's number, time or name.
+    body_malformed = 18,      ///< Invalid JSON or UTF-8, or a key that appears twice.
 
     // frames and connection [2]
     invalid_protocol_header = 20,       ///< Neither AMQP 1.0 nor a SASL header. [2.2]

@@ -29,7 +29,8 @@ char const* codec_text(error e) noexcept
         return "a list has more elements than its type has fields; the sender may use another "
                "version of the standard";
     case error::nested_too_deep:
-        return "values nested deeper than decode_depth_max (32); flatten the data";
+        return "values nested deeper than decode_depth_max (32), or than 256 levels in JSON; flatten "
+               "the data";
     case error::size_mismatch:
         return "the declared size of a list, map or array and its elements disagree; the sender's "
                "encoder is at fault";
@@ -48,6 +49,20 @@ char const* codec_text(error e) noexcept
     case error::invalid_section_order:
         return "message sections are out of order or repeated, or body kinds are mixed; the order "
                "is header, annotations, properties, body, footer";
+    default: return nullptr;
+    }
+}
+
+char const* body_text(error e) noexcept
+{
+    switch (e) {
+    case error::field_missing:
+        return "the body lacks a field; send it, or make the member a std::optional";
+    case error::field_wrong_type:
+        return "a field of the body has the wrong type; make the sender and the struct agree";
+    case error::field_out_of_range:
+        return "a field's value does not fit its member; use a wider type, or fix the sender";
+    case error::body_malformed: return "the body is malformed; fix the sender";
     default: return nullptr;
     }
 }
@@ -256,7 +271,7 @@ public:
         if (value == 0)
             return "no error";
         auto const e = static_cast<error>(value);
-        for (auto const text : {codec_text, frame_text, endpoint_text, upper_text, security_text})
+        for (auto const text : {codec_text, body_text, frame_text, endpoint_text, upper_text, security_text})
             if (auto const* const found = text(e))
                 return found;
         return "unknown sluice error " + std::to_string(value) + "; use matching library versions";

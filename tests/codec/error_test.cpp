@@ -14,7 +14,7 @@ constexpr int last_error = static_cast<int>(error::websocket_failed);
 bool is_declared(int value)
 {
     // The gaps between the groups of the enumeration.
-    return (value >= 1 && value <= 14) || (value >= 20 && value <= 52)
+    return (value >= 1 && value <= 18) || (value >= 20 && value <= 52)
            || (value >= 60 && value <= 66) || (value >= 70 && value <= 89)
            || (value >= 100 && value <= last_error);
 }

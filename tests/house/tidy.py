@@ -29,9 +29,8 @@ USES = {
 }
 # Libraries, by the beginning of an include, and the layers from which on each may be used.
 LIBRARIES = {
-    'boost/json/src.hpp': ['client'],  # under another namespace; see json_tree.cpp
-    'boost/json': ['channel'],
-    'boost/describe': ['channel'],
+    'boost/json': ['client'],
+    'boost/describe': ['client'],
     'boost/': ['net'],
     'openssl/': ['net'],
     'hiredis/': ['redis'],

@@ -105,7 +105,7 @@ class Tidy(unittest.TestCase):
         self.expect_clean('src/net/a.cpp', '#include <thread>\nstd::mutex m; auto t = clock::now();\n')
 
     def test_libraries_belong_to_their_layers(self):
-        self.expect('src/client/a.cpp', '#include <boost/json.hpp>\n', 1, 'client may not use boost/json.hpp')
+        self.expect('src/net/a.cpp', '#include <boost/json.hpp>\n', 1, 'net may not use boost/json.hpp')
         self.expect('src/client/a.cpp', '#include <CLI/CLI.hpp>\n', 1, 'client may not use CLI/CLI.hpp')
 
     def test_a_file_may_have_any_length(self):

@@ -1,6 +1,7 @@
 // RabbitMQ's addresses and stream offsets as people type them.
 #include "tools/common/rabbitmq_text.hpp"
 
+#include "codec/instant.hpp"
 #include "tools/common/option_text.hpp"
 
 #include <sluice/rabbitmq/address.hpp>
@@ -55,47 +56,14 @@ bool is_wire_address(std::string_view address)
            && std::ranges::all_of(address, allowed) && strictly_decoded(address);
 }
 
-/// Whether `text` is `form` with a digit for each '0'.
-bool has_form(std::string_view text, std::string_view form)
-{
-    return std::ranges::equal(
-        text, form, [](char c, char f) { return f == '0' ? c >= '0' && c <= '9' : c == f; });
-}
-
-/// Reads "Z", "+01:00" or "-05:30".
-std::optional<std::chrono::minutes> utc_offset(std::string_view text)
-{
-    if (text == "Z" || text == "z")
-        return std::chrono::minutes{0};
-    if (!has_form(text, "+00:00") && !has_form(text, "-00:00"))
-        return std::nullopt;
-    auto const hours = digits_as<int>(text.substr(1, 2)).value_or(0);
-    auto const minutes = digits_as<int>(text.substr(4)).value_or(0);
-    if (hours > 23 || minutes > 59)
-        return std::nullopt;
-    return std::chrono::minutes{(text[0] == '-' ? -1 : 1) * (hours * 60 + minutes)};
-}
-
 /// Drops a fraction of a second, and limits the result to the years that the clock can hold.
 std::optional<std::chrono::system_clock::time_point> rfc3339_time(std::string_view text)
 {
-    constexpr std::size_t seconds_end = 19;
-    if (text.size() <= seconds_end || !has_form(text.substr(0, 10), "0000-00-00")
-        || (text[10] != 'T' && text[10] != 't' && text[10] != ' ')
-        || !has_form(text.substr(11, 8), "00:00:00"))
-        return std::nullopt;
-    auto zone = text.substr(seconds_end);
-    if (has_form(zone.substr(0, 2), ".0") || has_form(zone.substr(0, 2), ",0"))
-        zone.remove_prefix(std::min(zone.find_first_not_of("0123456789", 1), zone.size()));
-    auto const offset = utc_offset(zone);
-    auto const field = [&](std::size_t at) { return *digits_as<unsigned>(text.substr(at, 2)); };
     namespace chrono = std::chrono;
-    auto const year = *digits_as<int>(text.substr(0, 4));
-    auto const date = chrono::year{year} / chrono::month{field(5)} / chrono::day{field(8)};
-    if (!offset || !date.ok() || field(11) > 23 || field(14) > 59 || field(17) > 60)
+    auto const when = instant::from_text(text);
+    if (!when)
         return std::nullopt;
-    auto const time = chrono::sys_days{date} - *offset
-                      + chrono::seconds{field(11) * 3600 + field(14) * 60 + field(17)};
+    chrono::sys_seconds const time{chrono::seconds{when->seconds}};
     return std::clamp<chrono::sys_seconds>(time, chrono::sys_seconds{},
                                            chrono::sys_days{chrono::year{2201} / 1 / 1});
 }

@@ -55,6 +55,15 @@ public:
     /// The same as a copy, which each call decodes anew. Keep it in a variable: the results of
     /// find(), at(), text() and body_value(), and a loop over its properties, point into it.
     sluice::message message() const;
+    /// The body as a `T`, read from JSON, from an AMQP map, or by your codec. It does not settle
+    /// the delivery. Needs <sluice/client/structs.hpp>.
+    /// @throws boost::system::system_error with error::field_missing, field_wrong_type,
+    /// field_out_of_range, body_malformed or nested_too_deep; as view(); or what your codec throws
+    template <class T>
+    T as() const
+    {
+        return sluice::detail::body_codec<T>::read(view());
+    }
     /// The message for a sender that forwards it. It shares a large body with this delivery, and
     /// stays valid after the delivery and its connection have ended. It does not count as a handle.
     ///

@@ -26,6 +26,10 @@ struct encoded_message {
 SLUICE_EXPORT encoded_message with_shared_data(message const& m, bytes_view data,
                                                std::shared_ptr<void const> owner);
 
+/// Decodes an encoded message, such as the result of as_map(), so that you can change it.
+/// @throws boost::system::system_error with a codec error if it is malformed
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT message to_message(encoded_message const& encoded);
+
 namespace detail {
 /// The end of a message, which is sent from where it is. At most one of its forms is used.
 struct message_tail {
@@ -33,6 +37,17 @@ struct message_tail {
     std::shared_ptr<void const> owner{};
     bytes moved{};
 };
+
+/// A type that a sender encodes with its codec; see <sluice/client/structs.hpp>.
+template <class T>
+concept typed_body =
+    sluice::detail::needs_codec<T> && !sluice::detail::converts_to<T, encoded_message>;
+
+template <class T>
+encoded_message encode_body(T const& body)
+{
+    return {sluice::detail::body_codec<T>::encode_message(body)};
+}
 }  // namespace detail
 
 }  // namespace sluice::client

@@ -138,6 +138,21 @@ public:
         return request(std::move(m), milliseconds{0}, std::move(stop));
     }
 
+    /// The same calls for a struct, for another type that has a codec, or for the result of
+    /// as_map(). They need <sluice/client/structs.hpp>. Read the reply with message::as().
+    template <sluice::detail::needs_codec Body, class... Rest>
+    auto async_request(Body const& body, Rest&&... rest) const
+    {
+        return async_request(sluice::detail::body_codec<Body>::to_message(body),
+                             std::forward<Rest>(rest)...);
+    }
+    template <sluice::detail::needs_codec Body, class... Rest>
+    message request(Body const& body, Rest&&... rest) const
+    {
+        return request(sluice::detail::body_codec<Body>::to_message(body),
+                       std::forward<Rest>(rest)...);
+    }
+
     /// The address that replies are sent to, as of now.
     std::string reply_address() const;
     requester_counters counters() const noexcept;

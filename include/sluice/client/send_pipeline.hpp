@@ -48,8 +48,9 @@ public:
     /// @throws boost::system::system_error with error::invalid_argument
     explicit send_pipeline(sender to, pipeline_options options = {});
 
-    /// Queues a `message`, a string or an `encoded_message`. If that fills the window, it waits
-    /// until half of the window is free. It avoids a copy of the body as sender::send() does.
+    /// Queues what sender::send() takes: a `message`, a string, an `encoded_message` or a struct.
+    /// If that fills the window, it waits until half of the window is free. It avoids a copy of the
+    /// body as sender::send() does.
     ///
     /// After error::invalid_argument, error::queue_full or the link's end, the message was not
     /// queued. Cancelling ends only the wait. A coroutine that keeps pushing lets other handlers
@@ -110,6 +111,11 @@ private:
     static detail::prepared_message prepare(encoded_message m)
     {
         return sender::encode(std::move(m));
+    }
+    template <detail::typed_body Body>
+    static detail::prepared_message prepare(Body const& body)
+    {
+        return prepare(detail::encode_body(body));
     }
     /// Suspends only for a full window, or to let the thread's other handlers run.
     template <class Executor>

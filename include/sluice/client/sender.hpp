@@ -115,7 +115,7 @@ public:
     /// Sends a message whose body is a string.
     outcome send(std::string_view text, send_options options = {}) const;
     /// Blocking. A stop request has the effect of cancelling async_send().
-    /// @param m a message, an encoded_message or a string
+    /// @param m a message, an encoded_message, a string or a struct
     template <class Message = message, detail::stop_token Stop>
     outcome send(Message&& m, send_options options, Stop stop) const
     {
@@ -158,6 +158,37 @@ public:
     outcome try_send(message&& m, send_options options = {}) const;
     outcome try_send(message const& m, send_options options = {}) const;
     outcome try_send(std::string_view text, send_options options = {}) const;
+
+    /// The same calls for a struct, or another type that has a codec. They need
+    /// <sluice/client/structs.hpp>. If the codec throws, so does the call, even an asynchronous
+    /// one.
+    template <detail::typed_body Body, detail::token Token = default_token>
+    auto async_send(Body const& body, send_options options, Token&& token = {}) const
+    {
+        return async_send(detail::encode_body(body), std::move(options),
+                          std::forward<Token>(token));
+    }
+    template <detail::typed_body Body, detail::token Token = default_token>
+    auto async_send(Body const& body, Token&& token = {}) const
+    {
+        return async_send(detail::encode_body(body), std::forward<Token>(token));
+    }
+    template <detail::typed_body Body, detail::token Token = default_token>
+    auto async_try_send(Body const& body, send_options options, Token&& token = {}) const
+    {
+        return async_try_send(detail::encode_body(body), std::move(options),
+                              std::forward<Token>(token));
+    }
+    template <detail::typed_body Body>
+    outcome send(Body const& body, send_options options = {}) const
+    {
+        return send(detail::encode_body(body), std::move(options));
+    }
+    template <detail::typed_body Body>
+    outcome try_send(Body const& body, send_options options = {}) const
+    {
+        return try_send(detail::encode_body(body), std::move(options));
+    }
 
     /// Backpressure for asynchronous sends: completes once the sends without an outcome are below
     /// sender_options::outstanding_max and outstanding_bytes_max. It reserves nothing. Errors:

@@ -1,6 +1,7 @@
 // A message that owns what it holds: easy to fill, easy to read. [3.2]
 #pragma once
 
+#include <sluice/codec/detail/body_codec.hpp>
 #include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/value.hpp>
@@ -88,6 +89,12 @@ struct SLUICE_EXPORT message {
     value const* body_value() const noexcept SLUICE_DETAIL_LIFETIMEBOUND
     {
         return std::get_if<value>(&body);
+    }
+    /// The body as a `T`, as by client::delivery::as(). Needs <sluice/client/structs.hpp>.
+    template <class T>
+    T as() const
+    {
+        return detail::body_codec<T>::read(*this);
     }
 
     friend SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT bool operator==(message const& a, message const& b);

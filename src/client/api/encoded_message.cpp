@@ -1,9 +1,11 @@
 // Messages with a shared body.
 #include "client/driver/user_values.hpp"
+#include "codec/lenient_decoding.hpp"
 #include "codec/send_check.hpp"
 #include "codec/split_encoding.hpp"
 
 #include <sluice/client/encoded_message.hpp>
+#include <sluice/net/error.hpp>
 
 #include <limits>
 
@@ -25,6 +27,20 @@ encoded_message with_shared_data(message const& m, bytes_view data,
     }
     encoded_message out{.octets = {}, .shared = data, .owner = std::move(owner)};
     encode_before_content(m, static_cast<std::uint32_t>(data.size()), out.octets);
+    return out;
+}
+
+message to_message(encoded_message const& encoded)
+{
+    bytes joined;
+    if (!encoded.shared.empty()) {
+        joined = encoded.octets;
+        joined.append_range(encoded.shared);
+    }
+    message out;
+    decode_fault fault;
+    if (auto const failed = decode_leniently(joined.empty() ? encoded.octets : joined, out, &fault))
+        net::throw_error(failed, "the message is malformed: " + fault.message());
     return out;
 }
 

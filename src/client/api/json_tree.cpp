@@ -1,15 +1,7 @@
 // A handler for Boost.JSON's event parser.
 #include "client/api/json_tree.hpp"
 
-// At -O1, g++ 16 reports a false use of an uninitialised member in Boost.JSON's string.
-#if defined(__GNUC__) && !defined(__clang__)
-#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
-#endif
-
-// The channel layer and the user's program may each link Boost.JSON, so this copy is renamed.
-#define json sluice_json  // NOLINT(readability-identifier-naming)
-#include <boost/json/src.hpp>
-#undef json
+#include <boost/json/basic_parser_impl.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -20,7 +12,7 @@ namespace sluice::client::detail {
 class json_builder {
 public:
     using code = boost::system::error_code;
-    using chars = boost::sluice_json::string_view;
+    using chars = boost::json::string_view;
     using kind = json_tree::kind;
     static constexpr std::size_t max_object_size = SIZE_MAX;
     static constexpr std::size_t max_array_size = SIZE_MAX;
@@ -84,9 +76,9 @@ namespace {
 
 json_tree const absent_json;
 
-boost::sluice_json::parse_options parse_options_of(json_options const& options)
+boost::json::parse_options parse_options_of(json_options const& options)
 {
-    boost::sluice_json::parse_options out;
+    boost::json::parse_options out;
     out.max_depth = options.depth_max;
     out.allow_comments = options.relaxed;
     out.allow_trailing_commas = options.relaxed;
@@ -106,7 +98,7 @@ json_tree const& json_tree::item(std::size_t index) const noexcept
     return index < items.size() ? items[index] : absent_json;
 }
 
-struct json_reader::state : boost::sluice_json::basic_parser<json_builder> {
+struct json_reader::state : boost::json::basic_parser<json_builder> {
     using basic_parser::basic_parser;
 };
 

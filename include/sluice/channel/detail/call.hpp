@@ -1,7 +1,7 @@
 // From a completion token to a call, and from octets to values. Not part of the interface.
 #pragma once
 
-#include <sluice/channel/codec.hpp>
+#include <sluice/client/structs.hpp>
 #include <sluice/channel/detail/channel_core.hpp>
 
 #include <boost/asio/associator.hpp>
