@@ -32,27 +32,6 @@ struct job {
 BOOST_DESCRIBE_STRUCT(job, (), (id, what, effort_ms))
 // [job]
 
-template <>
-struct sluice::channels::codec<job> {
-    using any_json = codec<boost::json::value>;
-    static constexpr std::string_view name = "json";
-
-    static void encode(job const& j, bytes& out)
-    {
-        any_json::encode(boost::json::value_from(j), out);
-    }
-    // Ignores unknown members, and gives missing ones their defaults.
-    static job decode(bytes_view encoded)
-    {
-        auto const sent = any_json::decode(encoded);
-        auto known = boost::json::value_from(job{});
-        for (auto& member : known.as_object())
-            if (auto const* const found = sent.as_object().if_contains(member.key()))
-                member.value() = *found;
-        return boost::json::value_to<job>(known);
-    }
-};
-
 namespace {
 
 sluice::channel<job> open_jobs(sluice::channels::store const& connection)

@@ -19,6 +19,11 @@ if(TARGET example_channel_work_queue)
     set_tests_properties(example.channel_work_queue PROPERTIES
         PASS_REGULAR_EXPRESSION "job 1 is done: paint.*all done, 0 left")
 endif()
+if(TARGET example_structs)
+    add_test(NAME example.structs COMMAND example_structs)
+    set_tests_properties(example.structs PROPERTIES LABELS example TIMEOUT 60
+        PASS_REGULAR_EXPRESSION "2 x tea.order 17 is done.order 17 is done.first comes coffee.75% are served")
+endif()
 if(TARGET example_logging_spdlog)
     add_test(NAME example.logging_spdlog COMMAND example_logging_spdlog)
     set_tests_properties(example.logging_spdlog PROPERTIES LABELS example TIMEOUT 60
