@@ -208,6 +208,39 @@ auto f(sluice::client::connection const& c) { return c.consume("q", [](sluice::m
         PASS_REGULAR_EXPRESSION "takes a client::delivery const&" FAIL_REGULAR_EXPRESSION "invoke_result")
 endif()
 
+# Without <sluice/client/structs.hpp>, a struct as a body is one error that names the header.
+if(TARGET sluice_client AND NOT MSVC)
+    set(no_header ${PROJECT_BINARY_DIR}/house/struct_without_its_header.cpp)
+    file(CONFIGURE OUTPUT ${no_header} CONTENT [[
+#include <sluice/client/lean.hpp>
+#include <sluice/client/requester.hpp>
+struct order {};
+using namespace sluice::client;
+order f(sender const& s, send_pipeline const& p, requester const& r, delivery const& d)
+{
+    s.send(order{});
+    p.push(d.as<order>());
+    return r.request(order{}).as<order>();
+}
+]])
+    add_test(NAME house.struct_without_its_header COMMAND_EXPAND_LISTS
+        COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -fsyntax-only
+            "-I$<JOIN:$<TARGET_PROPERTY:sluice_client,INCLUDE_DIRECTORIES>,;-I>" ${no_header})
+    set_tests_properties(house.struct_without_its_header PROPERTIES LABELS house TIMEOUT 120
+        PASS_REGULAR_EXPRESSION "error: [^\n]*include <sluice/client/structs.hpp>"
+        FAIL_REGULAR_EXPRESSION "error: .*error: ")
+endif()
+
+# With reflection, structs and enums need no description. The library stays C++23.
+if(TARGET sluice_client AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT CMAKE_CROSSCOMPILING)
+    sluice_add_program(reflected_structs NAME reflected_structs FOLDER house SOURCES ${house}/reflected_structs.cpp
+        LIBRARIES sluice_client)
+    set_target_properties(reflected_structs PROPERTIES CXX_STANDARD 26)
+    target_compile_options(reflected_structs PRIVATE -freflection -O0)
+    add_test(NAME house.reflected_structs COMMAND reflected_structs)
+    set_tests_properties(house.reflected_structs PROPERTIES LABELS house TIMEOUT 60)
+endif()
+
 if(TARGET sluice_client AND NOT MSVC)
     add_test(NAME house.foreign_macros COMMAND_EXPAND_LISTS
         COMMAND Python3::Interpreter -B ${house}/foreign_macros.py ${CMAKE_CXX_COMPILER}
