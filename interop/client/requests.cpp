@@ -1,10 +1,11 @@
-// The requester and the responder with other libraries, through a broker. Runs under
+// The requester, the responder and structs with other libraries, through a broker. Runs under
 // interop/with-broker.
 #include "support/recorded_log.hpp"
 
 #include <sluice/client/client.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/client/responder.hpp>
+#include <sluice/client/structs.hpp>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -16,6 +17,35 @@
 #include <string>
 
 namespace sluice::test::requests {
+
+enum class size : std::uint8_t { small, large };
+BOOST_DESCRIBE_ENUM(size, small, large)
+
+struct line {
+    std::string item{};
+    int count = 0;
+    friend bool operator==(line const&, line const&) = default;
+};
+BOOST_DESCRIBE_STRUCT(line, (), (item, count))
+
+struct order {
+    std::uint64_t id = 0;
+    std::string customer{};
+    bool express = false;
+    double total = 0;
+    float weight = 0;
+    std::uint32_t table = 0;
+    size cup = size::small;
+    std::optional<std::string> note{};
+    std::chrono::sys_time<std::chrono::milliseconds> placed{};
+    bytes token{};
+    std::optional<std::vector<line>> lines{};
+    friend bool operator==(order const&, order const&) = default;
+};
+BOOST_DESCRIBE_STRUCT(order, (),
+                      (id, customer, express, total, weight, table, cup, note, placed, token,
+                       lines))
+
 namespace {
 
 using namespace std::chrono_literals;
@@ -27,10 +57,10 @@ message answer(message const& request)
 
 // NOLINTBEGIN(concurrency-mt-unsafe): nothing changes the environment
 struct rig {
-    int run_peer(std::string const& language, std::string const& role) const
+    int run_peer(std::string const& language, std::string const& role, int count = 3) const
     {
         auto const command = R"(python3 -B "$REQUEST_PEER" "$CLIENTS" )" + language + ' ' + host
-                             + ' ' + role + ' ' + queue.name + " 3";
+                             + ' ' + role + ' ' + queue.name + ' ' + std::to_string(count);
         return std::system(command.c_str());
     }
 
@@ -94,6 +124,39 @@ TEST_P(RequestReply, TheResponderAnswersTheirRequests)
     auto const serving = client::responder::open(connection.begin(), queue, answer);
     EXPECT_EQ(run_peer(GetParam(), "client"), 0);
     EXPECT_EQ(serving.served(), 3u);
+}
+
+struct Structs : rig, testing::TestWithParam<char const*> {};
+INSTANTIATE_TEST_SUITE_P(With, Structs, testing::Values("python", "javascript", "java"),
+                         [](auto const& each) { return std::string{each.param}; });
+
+TEST_P(Structs, MakeTheRoundTripAsJsonAndAsAMap)
+{
+    order expected{.id = std::uint64_t{1} << 40,
+                   .customer = "Zo\xc3\xab \"Z\"",
+                   .express = true,
+                   .total = 12.5,
+                   .weight = 0.1F,
+                   .table = UINT32_MAX,
+                   .cup = size::large,
+                   .placed = std::chrono::sys_days{2026y / 1 / 31} + 12h + 123ms,
+                   .token = {std::byte{0}, std::byte{255}},
+                   .lines = std::vector<line>{{"tea", 2}}};
+    auto const seen = connection.open_receiver(client::queue_address(queue.name + ".seen"));
+    auto const to = connection.open_sender(queue);
+    to.send(expected);
+    to.send(client::as_map(expected));
+    ASSERT_EQ(run_peer(GetParam(), "structs", 2), 0);
+
+    ++expected.id;
+    for (auto const is_map : {false, true}) {
+        auto const reply = seen.receive(30s);
+        reply.accept();
+        if (is_map && GetParam() == std::string_view{"java"})
+            expected.lines.reset();
+        EXPECT_EQ(type_of(reply.view().value()) == value_type::map, is_map) << reply.message();
+        EXPECT_TRUE(reply.as<order>() == expected) << reply.message();
+    }
 }
 
 struct BrokerJResponder : rig, testing::Test {

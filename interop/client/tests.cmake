@@ -72,14 +72,14 @@ if(TARGET example_service AND TARGET sluice_command)
     endforeach()
 endif()
 
-# Request-reply with Proton, rhea and Qpid JMS. The pairings' fixtures build the first two.
+# Request-reply and structs with Proton, rhea and Qpid JMS. The pairings' fixtures build the first two.
 if(TARGET sluice_command)
     sluice_add_interop_test(requests.build_jms TIMEOUT 420
         COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/clients/build.py java ${PROJECT_BINARY_DIR}/clients/java)
     set_property(TEST interop.requests.build_jms PROPERTY FIXTURES_SETUP jms_client)
     foreach(broker IN ITEMS artemis broker-j activemq)
         sluice_add_interop_test(requests.${broker} BROKER ${broker} TIMEOUT 400
-            COMMAND client --gtest_filter=With/RequestReply.*:JmsBodies.*)
+            COMMAND client --gtest_filter=With/RequestReply.*:With/Structs.*:JmsBodies.*)
         set_property(TEST interop.requests.${broker} APPEND PROPERTY FIXTURES_REQUIRED
             pairing_proton-python pairing_rhea jms_client)
         set_property(TEST interop.requests.${broker} APPEND PROPERTY ENVIRONMENT

@@ -1,7 +1,11 @@
 import jakarta.jms.*;
+import java.util.Date;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
 import org.apache.qpid.jms.JmsConnectionFactory;
 
-/** Request-reply as JMS programs write it: Requests HOST:PORT server|client|bodies QUEUE COUNT */
+/** Request-reply as JMS programs write it: Requests HOST:PORT server|client|bodies|structs QUEUE COUNT */
 public final class Requests {
     private static final long PATIENCE_MS = 120_000;
 
@@ -16,6 +20,8 @@ public final class Requests {
                 serve(session, queue, count);
             else if (arguments[1].equals("bodies"))
                 describeBodies(session, queue, count);
+            else if (arguments[1].equals("structs"))
+                checkOrders(session, queue, count);
             else
                 ask(session, queue, count);
         }
@@ -57,6 +63,50 @@ public final class Requests {
             }
             session.createProducer(session.createQueue(queue.getQueueName() + ".seen")).send(reply);
         }
+    }
+
+    /** Checks the order of ../../client/requests.cpp, and returns it in the same form with the next id. */
+    private static void checkOrders(Session session, Queue queue, int count) throws JMSException {
+        MessageConsumer orders = session.createConsumer(queue);
+        MessageProducer seen = session.createProducer(session.createQueue(queue.getQueueName() + ".seen"));
+        String json = """
+            {"id":%d,"customer":"Zo\u00eb \\"Z\\"","express":true,"total":12.5,"weight":0.1,"table":4294967295,\
+            "cup":"large","note":null,"placed":"2026-01-31T12:00:00.123Z","token":"AP8=",\
+            "lines":[{"item":"tea","count":2}]}""";
+        long id = 1L << 40;
+        for (int i = 0; i < count; i++) {
+            Message order = orders.receive(PATIENCE_MS);
+            if (order instanceof TextMessage text) {
+                expect(json.formatted(id), text.getText());
+                seen.send(session.createTextMessage(json.formatted(id + 1)));
+            } else {
+                expect(id, ((MapMessage) order).getLong("id"));
+                seen.send(nextOrder(session, (MapMessage) order));
+            }
+        }
+    }
+
+    /** A MapMessage can be given no list, so the result has no lines. */
+    private static MapMessage nextOrder(Session session, MapMessage order) throws JMSException {
+        expect(List.of(Map.of("item", "tea", "count", 2)), order.getObject("lines"));
+        MapMessage next = session.createMapMessage();
+        next.setLong("id", order.getLong("id") + 1);
+        next.setString("customer", order.getString("customer"));
+        next.setBoolean("express", order.getBoolean("express"));
+        next.setDouble("total", order.getDouble("total"));
+        next.setFloat("weight", order.getFloat("weight"));
+        next.setLong("table", order.getLong("table"));
+        next.setString("cup", order.getString("cup"));
+        next.setString("note", order.getString("note"));
+        next.setLong("placed", ((Date) order.getObject("placed")).getTime());
+        next.setBytes("token", order.getBytes("token"));
+        next.setChar("unknown", 'x');
+        return next;
+    }
+
+    private static void expect(Object expected, Object found) {
+        if (!Objects.equals(expected, found))
+            throw new AssertionError("expected " + expected + ", found " + found);
     }
 
     /** The first reply goes to a named queue, which has no consumer yet. */

@@ -1,4 +1,4 @@
-// Request-reply with rhea: request_reply.js HOST:PORT server|client QUEUE COUNT
+// Request-reply with rhea: request_reply.js HOST:PORT server|client|structs QUEUE COUNT
 'use strict';
 const assert = require('assert');
 const rhea = require('rhea');
@@ -43,4 +43,26 @@ function ask() {
     });
 }
 
-(role === 'server' ? serve : ask)();
+// Checks the order of ../../client/requests.cpp, and returns it in the same form with the next id.
+function checkOrders() {
+    const order = {
+        id: 2 ** 40, customer: 'Zo\u00eb "Z"', express: true, total: 12.5, weight: 0.1, table: 2 ** 32 - 1, cup: 'large',
+        note: null, placed: new Date('2026-01-31T12:00:00.123Z'), token: Buffer.from([0, 255]),
+        lines: [{item: 'tea', count: 2}],
+    };
+    const reply = {...order, id: order.id + 1, unknown: [1, {}]};
+    const seen = connection.open_sender(`${queue}.seen`);
+    seen.on('accepted', finishOne);
+    connection.open_receiver(queue).on('message', ({message}) => {
+        if (message.content_type === 'application/json') {
+            const found = JSON.parse(message.body.content);
+            assert.deepStrictEqual({...found, placed: new Date(found.placed), token: Buffer.from(found.token, 'base64')}, order);
+            seen.send({body: JSON.stringify({...reply, token: order.token.toString('base64')})});
+        } else {
+            assert.deepStrictEqual(message.body, {...order, weight: Math.fround(order.weight)});
+            seen.send({body: reply});
+        }
+    });
+}
+
+({server: serve, client: ask, structs: checkOrders})[role]();

@@ -1,4 +1,7 @@
-"""Request-reply with Proton: request_reply.py HOST:PORT server|client QUEUE COUNT"""
+"""Request-reply with Proton: request_reply.py HOST:PORT server|client|structs QUEUE COUNT"""
+import base64
+import datetime
+import json
 import sys
 
 from proton import Message
@@ -23,10 +26,32 @@ def ask(connection: BlockingConnection, queue: str, count: int) -> None:
             sys.exit(f'wrong reply to request {number}: {reply}')
 
 
+def check_orders(connection: BlockingConnection, queue: str, count: int) -> None:
+    """Checks the order of ../../client/requests.cpp, and returns it in the same form with the next id."""
+    order = {'id': 2**40, 'customer': 'Zo\u00eb "Z"', 'express': True, 'total': 12.5, 'weight': 0.1, 'table': 2**32 - 1,
+             'cup': 'large', 'note': None, 'placed': 1769860800123, 'token': b'\x00\xff',
+             'lines': [{'item': 'tea', 'count': 2}]}
+    placed = datetime.datetime(2026, 1, 31, 12, 0, 0, 123000, datetime.UTC)
+    orders, seen = connection.create_receiver(queue), connection.create_sender(f'{queue}.seen')
+    for _ in range(count):
+        message = orders.receive()
+        reply: object = order | {'id': 2**40 + 1, 'unknown': [1, {}]}
+        if message.content_type == 'application/json':
+            found = json.loads(bytes(message.body))
+            assert datetime.datetime.fromisoformat(found['placed']) == placed, found
+            found |= {'placed': order['placed'], 'token': base64.b64decode(found['token'])}
+            reply = json.dumps(order | {'id': 2**40 + 1, 'placed': placed.isoformat(), 'token': 'AP8='}).encode()
+        else:
+            found = message.body | {'weight': round(message.body['weight'], 6)}
+        assert found == order, found
+        seen.send(Message(reply))
+        orders.accept()
+
+
 def main(host: str, role: str, queue: str, count: str) -> None:
     connection = BlockingConnection(f'amqp://guest:guest@{host}', timeout=120, allowed_mechs='PLAIN',
                                     allow_insecure_mechs=True)
-    (serve if role == 'server' else ask)(connection, queue, int(count))
+    {'server': serve, 'client': ask, 'structs': check_orders}[role](connection, queue, int(count))
     connection.close()
 
 
