@@ -447,7 +447,7 @@ if(SLUICE_BENCH AND layers)
         sluice_add_program(bench_${name} NAME ${name} FOLDER bench SOURCES ${source}
             LIBRARIES sluice_sluice benchmark::benchmark)
         sluice_link_proton(bench_${name})
-        if(name MATCHES "^(proton_peer|prefetch_bench|feature_bench|request_bench)$" AND TARGET Proton::cpp)
+        if(name MATCHES "^(proton_peer|prefetch_bench|feature_bench|request_bench|struct_bench)$" AND TARGET Proton::cpp)
             target_link_libraries(bench_${name} PRIVATE Proton::cpp)
             target_compile_definitions(bench_${name} PRIVATE SLUICE_HAVE_PROTON_CPP=1)
         endif()

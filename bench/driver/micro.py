@@ -125,3 +125,20 @@ def count_instructions(context: Context) -> str:
         for side, plain, observed in zip(("Sender", "Receiver"), counts[:2], counts[2:], strict=True):
             rows.append(["Added by an empty observer", side, f"{observed - plain:,}", "", ""])
     return table(["Layer", "Case", SLUICE, OLD, NEW], rows)
+
+
+def measure_structs(context: Context) -> str:
+    """Instructions by Callgrind, and the CPU time of all contenders in one run."""
+    program = context.program("struct_bench")
+    counted = output_of([ROOT / "bench" / "count_struct_instructions", program], 900)
+    counts = {(case, who): int(count) for case, who, count in map(str.split, counted.splitlines())}
+    timed = json.loads(output_of([program, "--benchmark_format=json", f"--benchmark_min_time={context.seconds}"], 300))
+    times = {run["name"]: run["cpu_time"] for run in timed["benchmarks"]}
+    rows = []
+    for case in dict.fromkeys(case for case, _ in counts):
+        ours, by_hand, proton = (counts.get((case, who), 0) for who in ("sluice", "by_hand", "proton"))
+        beside_proton = [number(proton / ours), number(times[f"{case}/proton"] / times[f"{case}/sluice"])] if proton else ["", ""]
+        label = case.replace("_", " ").replace("/", ", ").capitalize().replace("json", "JSON")
+        rows.append([label, number(ours), number(by_hand), number(ours / by_hand), *beside_proton])
+    return table(["Case", "Sluice's instructions", "By hand", "Ratio", "Proton's instructions, Sluice = 1",
+                  "Proton's CPU time, Sluice = 1"], rows)

@@ -116,6 +116,13 @@ PARTS = {
         micro.count_instructions,
         default=False,
     ),
+    "structs": Part(
+        "structs as bodies, beside hand-written code and Proton C++",
+        ("struct_bench",),
+        micro.measure_structs,
+        default=False,
+        page="bench/structs.md",
+    ),
     "links": Part(
         "instructions at 1,000 and 10,000 links; needs no quiet machine", ("link_bench",), links.measure, default=False
     ),
