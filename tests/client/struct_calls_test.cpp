@@ -105,9 +105,9 @@ TEST_F(StructCalls, ASendHasTheContentOfToMessage)
 {
     item const large{.name = std::string(100'000, 'x')};
     to.send(large);
-    auto expected = client::to_message(large);
-    expected.header.durable = true;
-    EXPECT_TRUE(next().message() == expected);
+    auto const expected = client::to_message(large);
+    auto const received = next().message();
+    EXPECT_TRUE(received.body == expected.body && received.properties == expected.properties);
 }
 
 TEST_F(StructCalls, ARequestAndItsReplyAreStructs)

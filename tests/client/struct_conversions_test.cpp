@@ -142,7 +142,7 @@ TEST(StructJson, WritesEachKindOfMemberInItsUsualForm)
     EXPECT_EQ(json_of(noon), R"("2026-01-31T12:00:00Z")");
     EXPECT_EQ(json_of(noon + 120ms), R"("2026-01-31T12:00:00.120Z")");
     EXPECT_EQ(json_of(nanosecond_time{-1ns}), R"("1969-12-31T23:59:59.999999999Z")");
-    EXPECT_EQ(json_of(std::vector{bytes{std::byte{0xff}}}), R"(["/w=="])");
+    EXPECT_EQ(json_of(std::vector<bytes>{bytes{std::byte{0xff}}}), R"(["/w=="])");
     EXPECT_EQ(json_of(uuid{{std::byte{0xab}}}), R"("ab000000-0000-0000-0000-000000000000")");
     EXPECT_EQ(json_of(std::map<std::string, int>{}), "{}");
     EXPECT_EQ(json_of(std::map<int, bool>{{1, true}}), "[[1,true]]");
