@@ -21,7 +21,10 @@ struct field_path {
     std::string_view name{};  ///< has no data() for an element of a list
     std::size_t index = 0;
 
-    field_path child() const noexcept { return {.parent = this, .depth = depth + 1}; }
+    field_path child(std::size_t position = 0) const noexcept
+    {
+        return {.parent = this, .depth = depth + 1, .index = position};
+    }
 };
 
 /// Throws boost::system::system_error with a text such as "items[2].count: `what`".

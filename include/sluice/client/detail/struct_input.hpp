@@ -90,17 +90,17 @@ public:
     template <std::integral T>
     T integer(std::uint8_t c, field_path const& at)
     {
-        using limits = std::numeric_limits<T>;
+        constexpr std::int64_t min = +(std::numeric_limits<T>::min)();
+        constexpr std::uint64_t max = (std::numeric_limits<T>::max)();
         std::int64_t n = 0;
         if (c == code::int_ || c == code::smallint)
             n = take<std::int32_t>(c);
         else if (c == code::long_ || c == code::smalllong)
             n = take<std::int64_t>(c);
         else
-            return static_cast<T>(
-                fit(any_number(c, "an integer", at), limits::min(), limits::max(), at));
-        if (std::cmp_less(n, +limits::min()) || std::cmp_greater(n, +limits::max())) [[unlikely]]
-            fit(n, limits::min(), limits::max(), at);
+            return static_cast<T>(fit(any_number(c, "an integer", at), min, max, at));
+        if (std::cmp_less(n, min) || std::cmp_greater(n, max)) [[unlikely]]
+            fit(n, min, max, at);
         return static_cast<T>(n);
     }
     bool boolean(std::uint8_t c, field_path const& at);

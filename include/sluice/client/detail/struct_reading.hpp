@@ -127,10 +127,9 @@ template <class T, std::size_t... Index>
 T read_tuple(struct_input& in, std::uint8_t c, field_path const& at, std::index_sequence<Index...>)
 {
     auto const items = in.open_list(c, sizeof...(Index), at);
-    auto field = at.child();
     // Braces evaluate their arguments in order.
-    return T{(field.index = Index, read_value<std::remove_const_t<std::tuple_element_t<Index, T>>>(
-                                       in, in.next(items), field))...};
+    return T{read_value<std::remove_const_t<std::tuple_element_t<Index, T>>>(in, in.next(items),
+                                                                             at.child(Index))...};
 }
 
 template <class T>
@@ -160,8 +159,8 @@ T read_time(struct_input& in, std::uint8_t c, field_path const& at)
 {
     using duration = T::duration;
     using rep = T::rep;
-    constexpr auto max = std::min<std::uint64_t>(std::numeric_limits<rep>::max(), INT64_MAX);
-    auto const ticks = in.time(c, unit_of<duration>(), std::numeric_limits<rep>::min(), max, at);
+    constexpr auto max = std::min<std::uint64_t>((std::numeric_limits<rep>::max)(), INT64_MAX);
+    auto const ticks = in.time(c, unit_of<duration>(), (std::numeric_limits<rep>::min)(), max, at);
     return T{duration{static_cast<rep>(ticks)}};
 }
 
