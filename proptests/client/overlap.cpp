@@ -16,8 +16,10 @@ namespace {
 
 #ifdef __OPTIMIZE__
 constexpr unsigned programs_in_ci = 10'000;
+constexpr unsigned transacted_programs_in_ci = 2'000;
 #else
 constexpr unsigned programs_in_ci = 200;
+constexpr unsigned transacted_programs_in_ci = 1'200;
 #endif
 
 TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
@@ -54,6 +56,19 @@ TEST(OverlappingCalls, KeepTheirPromisesWhateverHappensDuringAWait)
     }
     if (seeds.count >= 10'000)  // A shorter run is likely to miss a situation that is this rare.
         hits.expect_each(0.1);
+}
+
+TEST(OverlappingCalls, KeepTheirPromisesInTransactionsAndStreams)
+{
+    auto const seeds = test::seeds_from_environment(transacted_programs_in_ci);
+    overlap::excuse_counts counts;
+    history_hashes hashes;
+    for (std::uint64_t i = 0; i < seeds.count; ++i) {
+        auto const seed = static_cast<unsigned>(seeds.first + i);
+        auto const failure = smallest_failure(
+            overlap::generator{seed, true}.next_with_transactions(), seed, counts, hashes);
+        ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
+    }
 }
 
 TEST(OverlappingCalls, BehaveAfterAFailoverAsOnNewLinks)

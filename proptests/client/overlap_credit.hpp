@@ -105,8 +105,9 @@ private:
     {
         return static_cast<int>(std::ranges::count_if(all_, [&](arrivals::entry const& e) {
             auto freed = std::min(e.wire->answered, e.wire->aborted);
-            if (link_.plan->settles_second && e.wire->answered_in)  // It is unsettled until then.
-                freed = e.wire->settled;
+            // The client may hold this outcome back, and the commit may need further messages.
+            if (auto const* const by = e.use ? e.use->settlement : nullptr; by && by->transaction)
+                freed = std::min(freed, std::max(by->started, e.wire->whole));
             if (e.use && (e.wire->is_presettled || link_.plan->adapts))
                 freed = std::min(freed, e.use->read ? e.use->read->ended : e.use->got);
             // An aborted stream outlives a loss too, until the application takes it.

@@ -79,10 +79,23 @@ private:
                 std::ranges::count(t.steps, overlap::operation::stall, &overlap::step::what));
         return count;
     }
+    std::uint32_t frame_size() const
+    {
+        if (program_.has_huge_frames)
+            return 4'096;
+        return program_.has_larger_frames ? 1'024 : 512;
+    }
+    /// The length of a tag or id must not change a twin's number of frames.
+    std::size_t long_body() const
+    {
+        if (program_.has_huge_frames)
+            return 1'700;
+        return role_ == twin::none ? 700 : 600;
+    }
     broker_manners draw_manners(engine::known_peer kind)
     {
         auto m = stock_broker(kind);
-        m.frame_size = program_.has_larger_frames ? 1'024 : 512;
+        m.frame_size = frame_size();
         // While it writes a long backlog, such a broker reads no heartbeat.
         auto const hears_heartbeats = !m.queues_ahead || !program_.has_long_messages;
         m.idle_timeout_ms =
@@ -119,15 +132,14 @@ private:
                            .timeout = 4s},
                 .url = "amqp://simulated:1",
                 .connection = {.sasl = client::sasl_choice::none,
-                               .max_frame_size = program_.has_larger_frames ? 1'024U : 512U,
+                               .max_frame_size = frame_size(),
                                .idle_timeout = program_.has_heartbeats ? 3s : 60s,
                                .output_buffer_size = 1'024,  // leaves more sends half written
                                .input_buffer_size = 2'048,
                                .audit = client::audit_mode::off},
                 .prefix = "test",
                 .exchange = role_ == twin::none ? "" : "/exchange/",
-                // The length of a tag or id must not change a twin's number of frames.
-                .long_body = role_ == twin::none ? 700U : 600U,
+                .long_body = long_body(),
                 .huge_body = message_size_max,
                 .forbidden = simulated_broker::forbidden_address};
     }

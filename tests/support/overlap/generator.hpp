@@ -4,6 +4,7 @@
 #include "aimed_waits.hpp"
 
 #include <algorithm>
+#include <optional>
 #include <random>
 
 namespace sluice::test::overlap {
@@ -76,6 +77,34 @@ public:
         add_options(p);
         if (p.reconnects && std::ranges::any_of(p.tasks, has_loss))
             allow_time_to_reattach(p);
+        return p;
+    }
+    /// Every job has a transaction, and many messages are streamed. @pre is_simulated
+    program next_with_transactions()
+    {
+        using enum operation;
+        program p{.is_hasty = stalls_ && !one_in(4),
+                  .has_long_messages = !one_in(4),
+                  .has_small_windows = one_in(5),
+                  .reconnects = one_in(2),
+                  .has_huge_frames = one_in(3)};
+        for (auto n = 1 + below(2); n > 0; --n) {
+            auto& t = p.tasks.emplace_back(any_task(0, source_kind::queue));
+            t.reads_streams = !t.adapts && one_in(2);
+            t.settles_early = t.reads_streams && one_in(2);
+            if (one_in(3))
+                fill_the_prefetch(t);
+            else
+                for (auto jobs = 1 + below(2); jobs > 0; --jobs)
+                    add_job(t, any_of({1U, 2U, 3U, 4U, 12U, 13U}));
+            if (one_in(2))
+                prefer(t, post,
+                       any_of({form::streamed, form::streamed, form::streamed, form::stream_aborted,
+                               form::stream_dropped}));
+        }
+        if (one_in(2))
+            disturb(p);
+        add_options(p);
         return p;
     }
     /// One task, whose jobs are divided by a failover. Often it does the same jobs again.
@@ -159,7 +188,7 @@ private:
             }
     }
 
-    std::vector<operation> any_job()
+    std::vector<operation> any_job(std::optional<unsigned> number)
     {
         using enum operation;
         auto const open = open_receiver;
@@ -168,7 +197,9 @@ private:
         auto const end = any_of({commit, commit, commit, rollback, drop_transaction});
         auto const grant = any_of({add_credit, set_prefetch});
         auto const last = any_of({leave, leave, pause, pause, end_session, close_connection});
-        switch (one_in(3) ? usual_job_ : below(job_count)) {
+        if (!number)
+            number = one_in(3) ? usual_job_ : below(job_count);
+        switch (*number) {
         case 0: return {open, send, publish, receive, settle, leave};
         case 1: return {begin, post, pause, post, end};
         case 2: return {open, publish, begin, receive, transact, receive, transact, post, end};
@@ -202,10 +233,10 @@ private:
         default: return {open, publish, receive, begin, any_of({leave, post}), transact, end, open};
         }
     }
-    void add_job(task& to)
+    void add_job(task& to, std::optional<unsigned> number = {})
     {
         auto& steps = to.steps;
-        for (auto const what : any_job()) {
+        for (auto const what : any_job(number)) {
             if (one_in(10))
                 steps.push_back(any_step(insertions_.at(below(insertions_.size()))));
             if (!one_in(16) && (what != operation::publish || to.subscribes())
@@ -216,6 +247,22 @@ private:
             if (steps.size() > 1 && one_in(16))
                 std::swap(steps.back(), steps[steps.size() - 2]);
         }
+    }
+    /// A transaction settles more messages than the prefetch, while the client may hold the
+    /// outcomes back for the discharge, or for a send.
+    void fill_the_prefetch(task& t)
+    {
+        using enum operation;
+        t.prefetch = 1 + below(2);
+        t.steps = {{open_receiver}, {begin}};
+        if (one_in(3))
+            t.steps.insert(
+                t.steps.end(),
+                {{withhold_credit}, {.what = pause, .amount = 4}, {.what = post, .awaits = false}});
+        auto const how = one_in(2) ? form::plain : any_form(settle_in_transaction);
+        for (auto n = t.prefetch + 1; n > 0; --n)
+            t.steps.insert(t.steps.end(), {{receive}, {settle_in_transaction, how}});
+        t.steps.push_back(any_step(any_of({commit, commit, rollback})));
     }
     /// More than two losses would be a reason for long backoffs.
     void disturb(program& p)

@@ -147,6 +147,7 @@ struct program {
     bool has_heartbeats = false;
     bool is_observed = false;
     bool has_rare_options = false;  ///< which only the frames that open something show
+    bool has_huge_frames = false;   ///< larger than every buffer; so are its long messages
     std::vector<task> tasks{};
 };
 

@@ -170,6 +170,8 @@ private:
         o.adaptive_prefetch = plan_.adapts;
         o.prefetch_max = std::max(plan_.prefetch, 1U);
         o.streamed = plan_.reads_streams;
+        if (on_.log.plan.has_huge_frames)
+            o.stream_buffer_max = 1'024;
         if (plan_.has_small_inbox && plan_.limits_inbox_bytes)
             o.inbox_bytes_max = 1;
         else if (plan_.has_small_inbox)

@@ -18,7 +18,8 @@ inline std::vector<program> simpler_than(program const& p)
     for (auto const option :
          {&program::is_hasty, &program::has_long_messages, &program::has_small_windows,
           &program::reconnects, &program::has_two_container_ids, &program::has_larger_frames,
-          &program::has_heartbeats, &program::is_observed, &program::has_rare_options})
+          &program::has_heartbeats, &program::is_observed, &program::has_rare_options,
+          &program::has_huge_frames})
         if (p.*option)
             found.emplace_back(p).*option = false;
     for (std::size_t t = 0; t < p.tasks.size(); ++t) {

@@ -139,6 +139,7 @@ void for_each_clause(program& p, Clauses& clause)
     clause.choice(p.has_heartbeats, std::array{"", "heartbeats"});
     clause.choice(p.is_observed, std::array{"", "observed"});
     clause.choice(p.has_rare_options, std::array{"", "rare options"});
+    clause.choice(p.has_huge_frames, std::array{"", "huge frames"});
 }
 
 struct clause_printer {

@@ -324,8 +324,11 @@ void unsettled_deliveries::write_awaiting_outcome()
 void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
 {
     auto* const incoming = d->incoming;
-    auto const stays =  // In mode second the sender settles first.
-        engine::receiver::outlasts_settle(*incoming, state)
+    auto const awaits_sender = engine::receiver::outlasts_settle(*incoming, state);  // mode second
+    if (awaits_sender && d->is_transactional())  // It may settle only with the discharge.
+        link_.credit().exempt(*d, exemption::committing);
+    auto const stays =
+        awaits_sender
         && (d->awaited
             || (link_.core().recovers()
                 && (!d->transaction || link_.core().profile().undoes_unsettled_accepts)));
