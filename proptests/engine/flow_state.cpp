@@ -55,5 +55,59 @@ TEST(FlowState, IsExactWhileOptionsChangeAndTimePasses)
     wire.expect_each();
 }
 
+constexpr std::size_t sends = 0;
+constexpr std::size_t receives = 1;
+
+TEST(FlowState, IsExactIfCreditAndAMessageComeBeforeADrainIsAnswered)
+{
+    using enum act;
+    shares met;
+    for_all(met, [&] {
+        auto options = some_options();
+        options.sessions = options.links_each_way = 1;
+        world it{options};
+        it.open();
+        run_scene(it, {{grant, receives},
+                       {credit, receives},
+                       {exchange},
+                       {drain, receives},
+                       {write_all, receives},
+                       {deliver_all, sends},
+                       {credit, receives},
+                       {write_all, receives},
+                       {send, sends},
+                       {deliver_all, sends},
+                       {write_all, sends}});
+        it.conclude();
+        met.met("has new credit before a drain's answer is written",
+                it.books.model.met.grant_preceded_drain_answer);
+        if (!it.objection.empty())
+            RC_FAIL(it.objection);
+    });
+    met.expect_each(10);
+}
+
+TEST(FlowState, LeavesNothingUnsettledIfAnOutcomePrecedesTheLastFrame)
+{
+    using enum act;
+    std::vector<step> scene{{grant, receives}, {credit, receives},  {exchange},
+                            {stream, sends},   {write_some, sends}, {deliver_all, receives}};
+    scene.insert(scene.end(), 10, {settle, receives});  // Few of them choose a partial delivery.
+    scene.insert(scene.end(), {{write_all, receives}, {deliver_all, sends}});
+    shares met;
+    for_all(met, [&] {
+        auto options = some_options();
+        options.sessions = options.links_each_way = 1;
+        world it{options};
+        it.open();
+        run_scene(it, scene);
+        it.conclude();
+        met.met("has an outcome in mode second before the last frame", it.books.met.early_outcome);
+        if (!it.objection.empty())
+            RC_FAIL(it.objection);
+    });
+    met.expect_each(2);
+}
+
 }  // namespace
 }  // namespace sluice::prop::flow_state_test

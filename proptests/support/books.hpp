@@ -36,6 +36,7 @@ struct hard_cases {
     bool name_in_both_directions = false;
     bool ending_waited = false;  // a detach, end or close, for a delivery that had begun
     bool frames_waited = false;  // for room in a buffer
+    bool early_outcome = false;  // in mode second, before the last frame was written
     bool crossing_attach = false;
     bool crossing_detach = false;
     bool crossing_end = false;

@@ -145,7 +145,7 @@ inline std::string check_credit(e::sender const& s, flow_model::link_end const& 
     auto const count = s.delivery_count();
     return first_unmet(
         "a sender",
-        {{count == model.count || (model.may_have_returned_credit && precedes(model.count, count)),
+        {{count == model.count || (!model.drain_limits.empty() && precedes(model.count, count)),
           "has another delivery-count than its transfers and drains give"},
          {s.credit() == model.credit_at(count),
           "has another credit than its peer's latest flow leaves"}});

@@ -26,7 +26,8 @@ public:
         std::optional<sequence_number> peer_count{};  // of the latest flow that has arrived
         std::uint32_t peer_credit = 0;
         bool peer_drains = false;
-        bool may_have_returned_credit = false;  // that no flow has stated yet
+        /// The counts at which it may have returned credit, since its last flow.
+        std::vector<sequence_number> drain_limits{};
         bool is_mid_delivery = false;
         bool has_left = false;
         bool peer_has_left = false;
@@ -34,6 +35,11 @@ public:
         bool could_have_aborted = false;  // that delivery: it left by a detach, and had a window
         std::size_t aborts_heard = 0;
 
+        void note_drain()
+        {
+            if (peer_drains)
+                drain_limits.push_back(peer_count.value_or(first_count) + peer_credit);
+        }
         /// The credit of a sender whose delivery-count is `at`.
         std::uint32_t credit_at(sequence_number at) const
         {
@@ -65,6 +71,7 @@ public:
     struct {
         bool transfer_crossed_flow = false;
         bool flow_preceded_answer = false;  // to an attach
+        bool grant_preceded_drain_answer = false;
     } met;
 
     /// The latest that `side` has begun or attached. @pre it has written that frame
@@ -110,6 +117,7 @@ public:
         s[at.side].handles[a.handle.value] = l;
         auto& own = (*l)[at.side];
         own.first_count = own.count = a.initial_delivery_count.value_or(sequence_number{});
+        for (auto& limit : own.drain_limits) limit += own.count.value();  // They had no count.
         met.flow_preceded_answer = met.flow_preceded_answer || own.peer_credit > 0;
     }
 
@@ -127,20 +135,20 @@ public:
         if (l && is_of_sender)
             on_senders_flow((*l)[at.side], f);
         auto* const sender = l && !is_of_sender ? &(*l)[1 - at.side] : nullptr;
-        on_arrival(at, [this, &peer, sender, next_id = f.next_incoming_id,
-                        window = f.incoming_window, count = f.delivery_count,
-                        credit = f.link_credit, drains = f.drain] {
-            peer.peer_next_id = next_id;
-            peer.peer_window = window;
-            if (!sender || !credit)
-                return;
-            met.transfer_crossed_flow =
-                met.transfer_crossed_flow || (count && *count != sender->count);
-            sender->peer_count = count;
-            sender->peer_credit = *credit;
-            sender->peer_drains = drains;
-            sender->may_have_returned_credit = sender->may_have_returned_credit || drains;
-        });
+        on_arrival(at,
+                   [this, &peer, sender, next_id = f.next_incoming_id, window = f.incoming_window,
+                    count = f.delivery_count, credit = f.link_credit, drains = f.drain] {
+                       peer.peer_next_id = next_id;
+                       peer.peer_window = window;
+                       if (!sender || !credit)
+                           return;
+                       met.transfer_crossed_flow =
+                           met.transfer_crossed_flow || (count && *count != sender->count);
+                       sender->peer_count = count;
+                       sender->peer_credit = *credit;
+                       sender->peer_drains = drains;
+                       sender->note_drain();
+                   });
     }
 
     void on(place at, transfer const& t)
@@ -227,12 +235,18 @@ private:
     void on_senders_flow(link_end& own, flow const& f)
     {
         auto const count = f.delivery_count.value_or(own.count);
-        require(count == own.count || (own.may_have_returned_credit && precedes(own.count, count)),
+        auto const returns_credit = count != own.count;
+        require(!returns_credit || (!own.drain_limits.empty() && precedes(own.count, count)),
                 "a sender's flow has another delivery-count than its transfers and drains give");
+        // A receiver that meets the delivery first would count it against the returned credit.
+        require(!returns_credit || std::ranges::contains(own.drain_limits, count),
+                "a delivery has overtaken the flow that answers a drain");
+        met.grant_preceded_drain_answer |= returns_credit && own.credit_at(count) > 0;
         require(f.link_credit == own.credit_at(count),
                 "a sender's flow has another credit than its peer's latest flow leaves");
         own.count = count;
-        own.may_have_returned_credit = own.peer_drains;
+        own.drain_limits.clear();
+        own.note_drain();
     }
 
     void leave(std::size_t side, session_end const& s)

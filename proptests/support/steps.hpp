@@ -53,6 +53,19 @@ inline rc::Gen<std::vector<step>> steps_of(weights const& w, double scale = 4.0)
     return rc::gen::scale(scale, rc::gen::container<std::vector<step>>(rc::gen::resize(100, one)));
 }
 
+/// Plays a race that single draws hardly ever produce, several times and between other steps.
+/// Each step of the scene draws its choices, and the sides are swapped in half of the rounds.
+inline void run_scene(world& it, std::vector<step> const& scene)
+{
+    for (auto rounds = 1 + any_below(6); rounds > 0; --rounds) {
+        auto steps = *steps_of(usual_weights(), 0.2);
+        auto const swap = any_below(2);
+        auto const digits = rc::gen::resize(100, rc::gen::arbitrary<std::uint64_t>());
+        for (auto const& s : scene) steps.push_back({s.what, s.side ^ swap, *digits});
+        it.run(steps);
+    }
+}
+
 /// The ids that everything starts at: two times in three just before the wrap.
 inline std::uint32_t some_first_id()
 {

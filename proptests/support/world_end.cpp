@@ -1209,9 +1209,16 @@ void world_end::on_outcome(e::event const& ev)
            "an outcome contradicts itself");
     expect(!ev.final || ev.outgoing->state() == e::outgoing_state::settled,
            "a delivery is not settled at its final outcome");
+    auto const outcome = ev.outgoing->outcome();
+    expect(ev.outgoing->remotely_settled() || !ev.link->options().auto_settle
+               || outcome < e::outcome_kind::accepted || outcome > e::outcome_kind::declared,
+           "a delivery has its outcome, and is not settled despite auto_settle");
     // Only an answer to a part of a delivery can come before its last frame.
     expect(at == world_.parcels.end() || at->second.was_told_of_sending || at->second.refused_half,
            "a delivery has an outcome, but was not reported as sent");
+    world_.books.met.early_outcome |=
+        at != world_.parcels.end() && !at->second.was_told_of_sending
+        && ev.link->rcv_settle_mode() == receiver_settle_mode::second;
     if (ev.final)
         finish(*ev.outgoing, "outcome");
 }
