@@ -1,10 +1,13 @@
 // Any bytes, in any pieces, into an engine of either role whose owner answers everything: no crash,
 // no growth without limit, and every event loop ends. What it writes back must be frames.
-#include "support/engine_pair.hpp"
+#include "support/encoded_termini.hpp"
+
+#include <sluice/engine/connection.hpp>
 
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <functional>
 
 namespace {
 

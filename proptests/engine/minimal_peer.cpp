@@ -2,7 +2,7 @@
 // than the user allows. Frames cross on the line. Each one that the engine writes must have exactly
 // the right numbers. Whenever nothing moves any more, nothing may be owed.
 #include "link_oracles.hpp"
-#include "support/engine_pair.hpp"
+#include "support/encoded_termini.hpp"
 #include "support/steps.hpp"
 #include "support/wire.hpp"
 

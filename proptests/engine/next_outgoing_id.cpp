@@ -6,7 +6,7 @@
 // that moves windows and credit at will. A step is one command, one frame of the peer, or one pull
 // of the engine's output.
 #include "support/books.hpp"
-#include "support/engine_pair.hpp"
+#include "support/encoded_termini.hpp"
 #include "support/parcels.hpp"
 #include "support/steps.hpp"
 #include "support/wire.hpp"

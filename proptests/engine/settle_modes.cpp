@@ -1,8 +1,10 @@
 // Settlement against a model of ten lines: who settles when, for each settle mode of the sender and
 // of the receiver. [2.6.12, 2.8.2, 2.8.3]
-#include "support/engine_pair.hpp"
+#include "support/encoded_termini.hpp"
 #include "support/steps.hpp"
 #include "support/wire.hpp"
+
+#include <sluice/test/engine_pair.hpp>
 
 #include <rapidcheck/gtest.h>
 
@@ -37,18 +39,19 @@ struct rig {
                                             .next_delivery_id = delivery_number{some_first_id()},
                                             .policy = e::flow_policy::strict});
         };
-        net.open_session({}, some_session());
-        net.listener_link = tuned(net.listener_link, role::receiver);
-        net.on_initiator = [this](e::event const& v) { return heard(v); };
-        net.on_listener = [this](e::event const& v) { return arrived(v); };
-        net.a_to_b = [this](bytes_view b) { from_sender.feed(b); };
-        net.b_to_a = [this](bytes_view b) { from_receiver.feed(b); };
+        net.server_session_options = some_session();
+        net.open_session();
+        net.server_link_options = tuned(net.server_link_options, role::receiver);
+        net.on_client_event = [this](e::event const& v) { heard(v); };
+        net.on_server_event = [this](e::event const& v) { return arrived(v); };
+        net.on_client_bytes = [this](bytes_view b) { from_sender.feed(b); };
+        net.on_server_bytes = [this](bytes_view b) { from_receiver.feed(b); };
         auto const count = [](auto& what) {
             return [&what](auto, auto descriptor, auto) { what += descriptor == 0x15 ? 1u : 0u; };
         };
         from_sender.on_frame = count(sender_dispositions);
         from_receiver.on_frame = count(receiver_dispositions);
-        s = *net.a.begin(some_session());
+        s = *net.client.begin(some_session());
         net.run();
         link = *s->attach_sender(tuned({.name = "L",
                                         .source = test::encoded_source("s"),
@@ -58,12 +61,12 @@ struct rig {
                                         .auto_settle = automatic},
                                        role::sender));
         net.run();
-        r = static_cast<e::receiver*>(net.b_link);
+        r = static_cast<e::receiver*>(net.server_link);
         r->set_credit(1000);
         net.run();
     }
 
-    bool heard(e::event const& v)
+    void heard(e::event const& v)
     {
         if (v.kind == e::event_kind::outcome && v.outgoing) {
             auto const at = reinterpret_cast<std::uintptr_t>(v.outgoing->context);
@@ -73,7 +76,6 @@ struct rig {
         }
         if (v.kind == e::event_kind::sent && v.final)
             out.erase(reinterpret_cast<std::uintptr_t>(v.outgoing->context));
-        return v.kind >= e::event_kind::credit;
     }
     bool arrived(e::event const& v)
     {

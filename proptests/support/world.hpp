@@ -7,10 +7,11 @@
 #include "expectations.hpp"
 #include "parcels.hpp"
 #include "respelling.hpp"
-#include "support/engine_pair.hpp"
+#include "support/encoded_termini.hpp"
 #include "tuning.hpp"
 
 #include <sluice/audit/checker.hpp>
+#include <sluice/engine/connection.hpp>
 
 #include <iosfwd>
 #include <vector>

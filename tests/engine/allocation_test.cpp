@@ -1,8 +1,8 @@
 // In steady state a message costs no memory: counted by replacing the operators that give it.
-#include "support/engine_pair.hpp"
 #include "support/engine_peer.hpp"
 
 #include <sluice/engine/connection.hpp>
+#include <sluice/test/engine_pair.hpp>
 
 #include <gtest/gtest.h>
 #include <malloc.h>
@@ -100,10 +100,11 @@ struct Allocations : testing::Test {
 
     void connect(receiver_settle_mode mode = receiver_settle_mode::first)
     {
-        session = pair.open_session({}, {.policy = e::flow_policy::strict});
+        pair.server_session_options.policy = e::flow_policy::strict;
+        session = &pair.open_session();
         auto options = link_named("L");
         options.rcv_settle_mode = mode;
-        pair.listener_link.credit_window = 200;
+        pair.server_link_options.credit_window = 200;
         s = *session->attach_sender(std::move(options));
         pair.run();
     }
@@ -136,8 +137,8 @@ struct Allocations : testing::Test {
     {
         for (auto i = 0; i < count; ++i) std::ignore = s->send({body}, {.settled = settled});
         for (auto moved = true; moved;) {
-            moved = move(pair.a, pair.b);
-            moved = move(pair.b, pair.a) || moved;
+            moved = move(pair.client, pair.server);
+            moved = move(pair.server, pair.client) || moved;
         }
     }
     /// Allocations of a thousand rounds, after some that fill pools and buffers.
@@ -244,7 +245,7 @@ TEST_F(Allocations, OfLargeMessagesAreGivenBackWhenIdle)
     round(true);
     EXPECT_EQ(received, 32u);
     EXPECT_GT(held, before + body.size());
-    for (auto at = pair.now; at <= pair.now + e::time_point{2000};) at = pair.b.tick(at);
+    for (auto at = pair.now; at <= pair.now + e::time_point{2000};) at = pair.server.tick(at);
     EXPECT_LT(held, before + 32'000);
 }
 
@@ -268,13 +269,13 @@ std::size_t size_of(e::connection& c)
 TEST(Heap, OfAnIdleConnectionWithASessionAndTwoLinksIsEightKibibytesAtMost)
 {
     engine_pair pair;
-    auto* const session = pair.open_session();
+    auto* const session = &pair.open_session();
     ASSERT_TRUE(session->attach_sender(link_named("out")));
     ASSERT_TRUE(session->attach_receiver(link_named("in", 100)));
     pair.run();
-    ASSERT_EQ(pair.b_link->state(), e::link_state::attached);
-    EXPECT_LE(size_of(pair.a), 8'192u) << "a client";
-    EXPECT_LE(size_of(pair.b), 8'192u) << "a listener";
+    ASSERT_EQ(pair.server_link->state(), e::link_state::attached);
+    EXPECT_LE(size_of(pair.client), 8'192u) << "a client";
+    EXPECT_LE(size_of(pair.server), 8'192u) << "a listener";
 }
 
 /// A session with a sender and a receiver, which have deliveries in every state.

@@ -1,5 +1,7 @@
 // A gather write gives the same bytes as a plain one, without copying large payloads.
-#include "support/engine_pair.hpp"
+#include "support/encoded_termini.hpp"
+
+#include <sluice/test/engine_pair.hpp>
 
 #include <gtest/gtest.h>
 
@@ -7,6 +9,8 @@
 
 namespace sluice::test::gather_write_test {
 namespace {
+
+namespace e = sluice::engine;
 
 bytes pattern(std::size_t size)
 {
@@ -24,16 +28,17 @@ struct output {
 output written(e::payload const& message, int count, bool gathers)
 {
     engine_pair pair;
-    pair.listener_link.credit_window = 100;
+    pair.server_link_options.credit_window = 100;
     auto* const link =
-        *pair.open_session()->attach_sender({.name = "l", .target = encoded_target("q")});
+        *pair.open_session().attach_sender({.name = "l", .target = encoded_target("q")});
     pair.run();
     for (auto i = 0; i < count; ++i) EXPECT_TRUE(link->send(message));
     output out;
-    while (pair.a.wants_write()) {
+    while (pair.client.wants_write()) {
         bytes part(1U << 20);
         e::payload_gaps gaps;
-        part.resize(gathers ? pair.a.write(part, pair.now, gaps) : pair.a.write(part, pair.now));
+        part.resize(gathers ? pair.client.write(part, pair.now, gaps)
+                            : pair.client.write(part, pair.now));
         for (auto const& [offset, payload] : std::span{gaps.all}.first(gaps.count)) {
             auto const place = std::span{part}.subspan(offset, payload.size());
             EXPECT_EQ(place.back(), std::byte{0}) << "it was copied";
@@ -89,16 +94,17 @@ TEST(GatherWrite, CopiesWhatTheListHasNoRoomFor)
 TEST(GatherWrite, ListsOnlyTheGapsOfItsOwnCall)
 {
     engine_pair pair;
-    pair.listener_link.credit_window = 100;
+    pair.server_link_options.credit_window = 100;
     auto* const link =
-        *pair.open_session()->attach_sender({.name = "l", .target = encoded_target("q")});
+        *pair.open_session().attach_sender({.name = "l", .target = encoded_target("q")});
     pair.run();
     auto const body = pattern(20'000);
     e::payload_gaps gaps;
     for (auto const gathers : {true, true, false}) {
         ASSERT_TRUE(link->send({body}));
         bytes out(1U << 17);
-        out.resize(gathers ? pair.a.write(out, pair.now, gaps) : pair.a.write(out, pair.now));
+        out.resize(gathers ? pair.client.write(out, pair.now, gaps)
+                           : pair.client.write(out, pair.now));
         EXPECT_EQ(gaps.count, 1U);
         EXPECT_EQ(out.back(), gathers ? std::byte{0} : body.back());
     }

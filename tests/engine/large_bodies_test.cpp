@@ -1,9 +1,9 @@
 // Large messages in small frames and windows: nothing is copied twice, nothing else stands still.
 // [2.6.14, 2.5.6]
-#include "support/engine_pair.hpp"
 #include "support/engine_peer.hpp"
 
 #include <sluice/engine/connection.hpp>
+#include <sluice/test/engine_pair.hpp>
 
 #include <gtest/gtest.h>
 
@@ -95,14 +95,15 @@ TEST(LargeBodies, ArePulledFromTheOwnersMemoryAndNeverKept)
 TEST(LargeBodies, ArriveWholeThroughASmallWindow)
 {
     engine_pair pair{{.outgoing_frame_max = 16384}, {.max_frame_size = 16384}};
-    auto* const session = pair.open_session({}, {.incoming_window = 10});
-    pair.listener_link.credit_window = 5;
+    pair.server_session_options.incoming_window = 10;
+    auto* const session = &pair.open_session();
+    pair.server_link_options.credit_window = 5;
     auto* const s = *session->attach_sender(link_named("L"));
     pair.run();
     bytes body(20 * mebibyte);
     for (std::size_t i = 0; i < body.size(); ++i) body[i] = static_cast<std::byte>(i * 7 + i / 251);
     auto received = 0;
-    pair.on_listener = [&](e::event const& v) {
+    pair.on_server_event = [&](e::event const& v) {
         if (v.kind != e::event_kind::delivery)
             return false;
         ++received;
@@ -116,23 +117,22 @@ TEST(LargeBodies, ArriveWholeThroughASmallWindow)
     EXPECT_EQ(received, 2);
     EXPECT_EQ(s->unsettled(), 0u);
     EXPECT_EQ(session->counters().flow_mismatches, 0u);
-    EXPECT_EQ(pair.b_session->counters().flow_mismatches, 0u);
+    EXPECT_EQ(pair.server_session->counters().flow_mismatches, 0u);
     EXPECT_GT(session->counters().transfers_written, 2u * 1280);
 }
 
 TEST(LargeBodies, OfManyLinksShareOneWindow)
 {
     engine_pair pair{{.outgoing_frame_max = 1024}};
-    auto* const session =
-        pair.open_session({.next_outgoing_id = transfer_id{4294967293}},
-                          {.incoming_window = 3, .policy = e::flow_policy::strict});
-    pair.listener_link.credit_window = 2;
+    pair.server_session_options = {.incoming_window = 3, .policy = e::flow_policy::strict};
+    auto* const session = &pair.open_session({.next_outgoing_id = transfer_id{4294967293}});
+    pair.server_link_options.credit_window = 2;
     std::vector<e::sender*> senders;
     for (auto i = 0; i < 5; ++i)
         senders.push_back(*session->attach_sender(link_named("L" + std::to_string(i))));
     pair.run();
     auto received = 0;
-    pair.on_listener = [&](e::event const& v) {
+    pair.on_server_event = [&](e::event const& v) {
         if (v.kind != e::event_kind::delivery)
             return false;
         ++received;
@@ -146,7 +146,7 @@ TEST(LargeBodies, OfManyLinksShareOneWindow)
     pair.run();
     EXPECT_EQ(received, 100);
     EXPECT_EQ(session->counters().wraps, 1u);
-    EXPECT_EQ(pair.b_session->counters().flow_mismatches, 0u);
+    EXPECT_EQ(pair.server_session->counters().flow_mismatches, 0u);
 }
 
 }  // namespace
