@@ -46,9 +46,9 @@ bytes checked_encoding(message& m)
 
 time_point to_time(timestamp when)
 {
-    auto const latest = timestamp::from(time_point::max()).milliseconds;
-    return time_point{
-        std::chrono::milliseconds{std::clamp<std::int64_t>(when.milliseconds, 0, latest)}};
+    // Whole milliseconds, so that the result converts back without a change.
+    auto const latest = timestamp::from(time_point::max());
+    return std::clamp(when, timestamp{0}, latest).to_sys_time();
 }
 
 value_map decode_map(bytes_view encoded)

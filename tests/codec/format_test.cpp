@@ -1,4 +1,5 @@
 // std::format of messages, values, ids and enumerations.
+#include <sluice/codec/frame.hpp>
 #include <sluice/codec/message.hpp>
 
 #include <gtest/gtest.h>
@@ -71,6 +72,7 @@ TEST(Format, MessagesAndIds)
 
 TEST(Format, Enumerations)
 {
+    EXPECT_EQ(std::format("{} {}", frame_type::sasl, protocol_id::tls), "sasl tls");
     EXPECT_EQ(std::format("{} {}", role::sender, role::receiver), "sender receiver");
     EXPECT_EQ(std::format("{}", terminus_durability::unsettled_state), "unsettled_state");
     EXPECT_EQ(std::format("{}", body_kind::data), "data");

@@ -1,6 +1,7 @@
 // Frame and protocol headers: the eight octets in front of everything. [2.2, 2.3.1]
 #pragma once
 
+#include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/types.hpp>
 #include <sluice/error.hpp>
 #include <sluice/export.hpp>
@@ -48,3 +49,10 @@ inline void write_frame_header(std::byte* out, std::uint32_t size, frame_type ty
 SLUICE_EXPORT std::array<std::byte, 8> protocol_header(protocol_id id) noexcept;
 
 }  // namespace sluice
+
+namespace sluice::detail {
+template <>
+struct format_traits<frame_type> : by_enumerator {};
+template <>
+struct format_traits<protocol_id> : by_enumerator {};
+}  // namespace sluice::detail

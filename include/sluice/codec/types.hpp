@@ -8,6 +8,7 @@
 #include <array>
 #include <chrono>
 #include <compare>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -71,6 +72,20 @@ struct timestamp {
     static constexpr timestamp from(std::chrono::sys_time<Duration> when) noexcept
     {
         return {std::chrono::floor<std::chrono::milliseconds>(when).time_since_epoch().count()};
+    }
+    /// Converts to a time of the system clock, in milliseconds or a finer unit. A time that the
+    /// unit cannot hold, such as the year 9999 in nanoseconds, becomes the nearest one that it can.
+    template <class Duration = std::chrono::milliseconds>
+        requires std::integral<typename Duration::rep>
+                 && std::convertible_to<std::chrono::milliseconds, Duration>
+    constexpr std::chrono::sys_time<Duration> to_sys_time() const noexcept
+    {
+        using unit = std::chrono::milliseconds;
+        if (milliseconds > std::chrono::duration_cast<unit>((Duration::max)()).count())
+            return (std::chrono::sys_time<Duration>::max)();
+        if (milliseconds < std::chrono::duration_cast<unit>((Duration::min)()).count())
+            return (std::chrono::sys_time<Duration>::min)();
+        return std::chrono::sys_time<Duration>{unit{milliseconds}};
     }
     friend constexpr auto operator<=>(timestamp, timestamp) noexcept = default;
 };
