@@ -39,8 +39,8 @@ void consume(client::connection const& connection, std::string const& queue)
 int main(int argc, char** argv)
 try {
     client::container container{"order-service"};  // A fixed container-id, unique per instance.
-    auto const connection = container.connect(argc > 1 ? argv[1] : "amqp://localhost",
-                                              {.reconnect = client::reconnect_options{}});
+    auto const connection =
+        container.connect(argc > 1 ? argv[1] : "amqp://localhost", {.reconnect = {}});
     std::string const queue = argc > 2 ? argv[2] : "orders";
     produce(connection, queue);
     consume(connection, queue);

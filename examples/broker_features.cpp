@@ -3,8 +3,6 @@
 //   broker_features amqp://user:password@host:port TOPIC QUEUE
 // ActiveMQ Artemis: any topic. Broker-J: an exchange, such as amq.topic; QUEUE has to be there.
 #include <sluice/client/client.hpp>
-#include <sluice/client/requester.hpp>
-#include <sluice/client/responder.hpp>
 #include <sluice/client/source_filters.hpp>
 
 #include <iostream>
@@ -29,7 +27,7 @@ void durable(std::string const& url, std::string const& topic)
     client::container container{"audit-service"};  // The broker finds the subscription by this id.
     client::connection_options settings;
     settings.desired_capabilities = {"sole-connection-for-container"};  // one instance at a time
-    settings.reconnect = client::reconnect_options{.retry_first_connect = true};
+    settings.reconnect = {.retry_first_connect = true};
     auto const connection = container.connect(url, settings);
 
     auto const options = client::subscribe({.name = "audit", .durable = true});
@@ -140,7 +138,7 @@ void requested(client::session const& session, std::string const& queue)
         return sluice::message{"re: " + asked.body_text().value_or("")};
     });
     auto const service = client::requester::open(session, queue);
-    expect(service.request(sluice::message{"x"}, 10s).body_text() == "re: x",
+    expect(service.request("x", 10s).body_text() == "re: x",
            "a request has its reply");
     service.close();
     serving.close();

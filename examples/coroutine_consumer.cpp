@@ -29,7 +29,7 @@ asio::awaitable<void> serve(std::string url, std::string input, std::string outp
 {
     auto const executor = co_await asio::this_coro::executor;
     client::container container{client::container_options{.io_executor = executor}};
-    client::connection_options const recovering{.reconnect = client::reconnect_options{}};
+    client::connection_options const recovering{.reconnect = {}};
     auto const connection = co_await container.async_connect(url, recovering);
     auto const results = co_await connection.async_open_sender(client::queue_address(output));
     auto const signals = std::make_shared<asio::signal_set>(executor, SIGINT, SIGTERM);

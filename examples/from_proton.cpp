@@ -1,7 +1,6 @@
 // The idioms of docs/guides/proton.md as they are here; examples/proton/idioms.cpp has Proton's.
 //   from_proton HOST:PORT
 #include <sluice/client/client.hpp>
-#include <sluice/client/requester.hpp>
 
 #include <iostream>
 
@@ -53,7 +52,7 @@ void send_from_elsewhere(client::sender const& s, sluice::message const& m)
 client::connection_options reconnecting()
 {
     client::connection_options o;
-    o.reconnect = client::reconnect_options{.max_attempts = 10};
+    o.reconnect = {.max_attempts = 10};
     return o;
 }
 // [reconnect]

@@ -1,7 +1,5 @@
 // What the guides in docs/ show, piece by piece, run against a node of its own: guides
 #include <sluice/client/client.hpp>
-#include <sluice/client/requester.hpp>
-#include <sluice/client/responder.hpp>
 #include <sluice/client/source_filters.hpp>
 #include <sluice/client/trace_context.hpp>
 #include <sluice/dispatch/transacted_session.hpp>
@@ -165,7 +163,7 @@ void empty_a_queue(client::session const& session)
     session.open_sender(client::queue_address("reports")).send("monday");
     // [empty a queue]
     auto const receiver = session.open_receiver(client::queue_address("reports"));
-    while (auto const d = receiver.receive_unless_empty()) {
+    for (auto const& d : receiver.until_empty()) {
         std::cout << d.message().body_text().value_or("") << '\n';
         d.accept();
     }
@@ -273,8 +271,7 @@ void recovering(client::container& container, std::string const& url)
 {
     // [recovery]
     client::connection_options options;
-    options.reconnect =
-        client::reconnect_options{.urls = {"amqp://standby.example:5672"}, .give_up_after = 5min};
+    options.reconnect = {.urls = {"amqp://standby.example:5672"}, .give_up_after = 5min};
     auto connection = container.connect(url, options);
     auto const changes = connection.state_changes();
     // ... elsewhere:
@@ -315,26 +312,26 @@ void dispatched(client::session const& session)
 }
 
 /// It needs a broker with exchanges, so it is only compiled.
-[[maybe_unused]] void routed_replies(client::session const& session)
+[[maybe_unused]] void routed_replies(client::connection const& connection)
 {
     // [routed replies]
     client::requester_options routed{.reply_to = "responses/member-7"};  // exchange and key
     routed.receiver.source.address = "responses.member-7";
-    auto const clearing = client::requester::open(session, "requests", routed);
+    auto const clearing = connection.open_requester("requests", routed);
     // [routed replies]
 }
 
-void requests(client::session const& session)
+void requests(client::connection const& connection)
 {
     // [responder]
     auto const price_of = [](sluice::message const& m) {
         return sluice::message{m.body_text().value_or("") == "tea" ? 3 : 5};
     };
     auto const serving =
-        client::responder::open(session, client::queue_address("prices"), price_of);
+        connection.open_responder(client::queue_address("prices"), price_of);
     // [responder]
     // [requester]
-    auto const prices = client::requester::open(session, client::queue_address("prices"));
+    auto const prices = connection.open_requester(client::queue_address("prices"));
     sluice::message question{"tea"};
     question.header.set_ttl(5s);  // Nobody waits for a later reply.
     sluice::message const reply = prices.request(question, 5s);
@@ -553,7 +550,7 @@ try {
     recovering(container, url);
     transaction(session);
     dispatched(connection.begin());
-    requests(session);
+    requests(connection);
     relay(session);
     server(container);
     dynamic_source(container);

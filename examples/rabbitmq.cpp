@@ -2,7 +2,6 @@
 //   rabbitmq amqp://user:password@host [amqp://host TOKEN_FILE]
 // [includes]
 #include <sluice/client/client.hpp>
-#include <sluice/client/responder.hpp>
 #include <sluice/rabbitmq/rabbitmq.hpp>
 
 namespace client = sluice::client;
@@ -26,7 +25,7 @@ void route(std::string const& url)
 {
     // [topology]
     client::container container;
-    auto const connection = container.connect(url, {.reconnect = client::reconnect_options{}});
+    auto const connection = container.connect(url, {.reconnect = {}});
     auto const management = rabbitmq::management::open(connection);
     management.declare_exchange({.name = "shop", .type = "topic"});
     management.declare_queue({.name = "orders", .type = rabbitmq::queue_type::quorum});
@@ -95,9 +94,8 @@ void ask(client::connection const& connection, rabbitmq::management const& manag
                                 [](sluice::message const&) { return sluice::message{"2.50"}; });
     // [request]
     auto const prices =
-        client::requester::open(connection.default_session(), rabbitmq::queue_address("prices"),
-                                rabbitmq::direct_reply_to());
-    auto const reply = prices.request(sluice::message{"tea"});
+        connection.open_requester(rabbitmq::queue_address("prices"), rabbitmq::direct_reply_to());
+    auto const reply = prices.request("tea");
     // [request]
     expect(reply, "2.50");
 }
@@ -111,8 +109,8 @@ void log_in_with_tokens(std::string const& url, std::string const& token_file)
         std::ifstream{token_file} >> token.text;
         return token;
     };
-    auto const connection = container.connect(
-        url, {.token = [fetch] { return fetch().text; }, .reconnect = client::reconnect_options{}});
+    auto const connection =
+        container.connect(url, {.token = [fetch] { return fetch().text; }, .reconnect = {}});
     rabbitmq::token_renewal const renewal{connection, fetch};
     // [tokens]
     connection.open_sender(rabbitmq::queue_address("orders")).send("one coffee");

@@ -69,8 +69,7 @@ try {
     std::future<void> done;
     {
         client::container container;
-        auto const connection =
-            container.connect(argv[1], {.reconnect = client::reconnect_options{}});
+        auto const connection = container.connect(argv[1], {.reconnect = {}});
         for (int const number : {SIGINT, SIGTERM})
             std::signal(number, [](int) { stopping = true; });
         done = std::async(std::launch::async, serve, connection, argv[2]);

@@ -27,7 +27,7 @@ struct with_broker : testing::Test {
 struct order_service {
     explicit order_service(std::string const& url)
     {
-        auto const connection = container.connect(url, {.reconnect = client::reconnect_options{}});
+        auto const connection = container.connect(url, {.reconnect = {}});
         auto const results = connection.open_sender("results");
         auto const ship = [results](client::delivery const& order) {
             auto const item = order.message().body_text().value_or("");

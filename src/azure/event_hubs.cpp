@@ -86,7 +86,7 @@ detail::task<event> partition_receiver::receive_task(partition_receiver self, mi
     co_return detail::event_of(delivery);
 }
 
-event partition_receiver::receive(milliseconds timeout) const
+event partition_receiver::receive(any_duration timeout) const
 {
     return detail::event_of(link().receive(timeout));
 }

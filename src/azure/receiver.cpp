@@ -247,7 +247,7 @@ detail::task<> receiver::set_session_state_task(receiver self, bytes state)
     co_await self.entity()->call("set-session-state", std::move(arguments));
 }
 
-received_message receiver::receive(milliseconds timeout) const
+received_message receiver::receive(any_duration timeout) const
 {
     return received_message::from(link().receive(timeout));
 }

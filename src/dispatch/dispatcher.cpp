@@ -29,7 +29,7 @@ registration registered(std::shared_ptr<detail::place> const& p)
 
 // ---- consumer
 
-client::delivery consumer::receive(milliseconds timeout) const
+client::delivery consumer::receive(any_duration timeout) const
 {
     auto const r = registered(place_);
     return r.owner->receive(*place_, r.id, timeout, true);
@@ -88,14 +88,14 @@ void dispatcher::start(bool initially_stopped)
 }
 void dispatcher::start() { runner_->change(lifecycle_event::start); }
 void dispatcher::stop() { runner_->change(lifecycle_event::stop); }
-void dispatcher::stop(milliseconds timeout)
+void dispatcher::stop(any_duration timeout)
 {
     client::detail::require_blocking_allowed();
     runner_->stop_and_wait(timeout);
 }
 bool dispatcher::running() const { return runner_->state() == lifecycle::running; }
 void dispatcher::close() { close(runner_->options().timeout); }
-void dispatcher::close(milliseconds timeout) { runner_->run(detail::request_kind::close, timeout); }
+void dispatcher::close(any_duration timeout) { runner_->run(detail::request_kind::close, timeout); }
 bool dispatcher::closed() const { return runner_->closed(); }
 
 consumer dispatcher::register_consumer(client::receiver from, consumer_options options,
@@ -143,17 +143,17 @@ void dispatcher::dispatch(consumer const& to, client::delivery d)
 }
 
 void dispatcher::barrier() { barrier(runner_->options().timeout); }
-void dispatcher::barrier(milliseconds timeout)
+void dispatcher::barrier(any_duration timeout)
 {
     runner_->run(detail::request_kind::barrier, timeout);
 }
 void dispatcher::rollback() { rollback(runner_->options().timeout); }
-void dispatcher::rollback(milliseconds timeout)
+void dispatcher::rollback(any_duration timeout)
 {
     runner_->run(detail::request_kind::rollback, timeout);
 }
 void dispatcher::recover() { recover(runner_->options().timeout); }
-void dispatcher::recover(milliseconds timeout)
+void dispatcher::recover(any_duration timeout)
 {
     if (runner_->options().mode == acknowledge::transacted)
         net::throw_error(make_error_code(error::invalid_state),

@@ -35,11 +35,11 @@ client::send_options transacted_session::posting(client::send_options options) c
 }
 
 void transacted_session::commit() { commit(dispatcher_.runner_->options().timeout); }
-void transacted_session::commit(milliseconds timeout)
+void transacted_session::commit(any_duration timeout)
 {
     dispatcher_.runner_->run(detail::request_kind::commit, timeout);
 }
 void transacted_session::rollback() { dispatcher_.rollback(); }
-void transacted_session::rollback(milliseconds timeout) { dispatcher_.rollback(timeout); }
+void transacted_session::rollback(any_duration timeout) { dispatcher_.rollback(timeout); }
 
 }  // namespace sluice::dispatch

@@ -207,7 +207,7 @@ result<std::vector<message>> node::peek(std::string const& name, std::size_t cou
 /// It polls, so that deliveries pay nothing for it and no user code runs on the node's thread.
 result<queue_info> node::wait_for(std::string const& name,
                                   std::function<bool(queue_info const&)> const& reached,
-                                  milliseconds timeout) const
+                                  client::any_duration timeout) const
 {
     using answer = result<queue_info>;
     auto const look = [&](detail::node_core& c) -> answer {
@@ -219,7 +219,7 @@ result<queue_info> node::wait_for(std::string const& name,
     };
     auto const start = core_->now();
     while (true) {
-        auto const late = core_->now() - start >= timeout;
+        auto const late = core_->now() - start >= net::at_most_never(timeout);
         auto state = core_->ask(look, answer{unexpected{stopped()}});
         if (state ? reached(*state) : late || state.error() == stopped())
             return state;

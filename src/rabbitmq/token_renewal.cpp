@@ -19,7 +19,7 @@ struct token_renewal::state {
     static client::detail::composed<milliseconds> put(std::weak_ptr<state> weak,
                                                       client::connection on);
 
-    std::function<access_token()> fetch;
+    client::detail::unique_handler<access_token()> fetch;
     std::shared_ptr<client::detail::token_loop> loop;
     management links;  // empty after a failure
     std::atomic<std::uint64_t> renewals{0};
@@ -54,7 +54,7 @@ client::detail::composed<milliseconds> token_renewal::state::put(std::weak_ptr<s
 }
 
 token_renewal::token_renewal(client::connection const& connection,
-                             std::function<access_token()> fetch)
+                             client::detail::unique_handler<access_token()> fetch)
 {
     require_supported(connection.remote());
     if (!fetch)

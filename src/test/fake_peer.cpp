@@ -148,8 +148,8 @@ std::uint32_t next_outgoing_id_after(bytes_view frames, std::uint32_t id)
 
 }  // namespace
 
-fake_peer::fake_peer(memory_network const& on, std::chrono::milliseconds patience)
-    : fake_peer{std::make_unique<memory_transport>(on.hub_, patience)}
+fake_peer::fake_peer(memory_network const& on, client::any_duration patience)
+    : fake_peer{std::make_unique<memory_transport>(on.hub_, net::at_most_never(patience))}
 {
 }
 

@@ -409,7 +409,7 @@ TEST_P(Scorecard, EveryCallCompletesOnceWhenTheContainerIsDestroyed)
     held->async_ack(count);
     unused.async_stop(count);
     other.async_close(count);
-    sluice::channel<int>::async_open(fresh, "new", {}, count);
+    sluice::channel<int>::async_open(fresh, "new", count);
     container.reset();
     EXPECT_EQ(completed, 109);
     EXPECT_THROW(blocked.get(), boost::system::system_error);

@@ -50,6 +50,7 @@ TEST(ClientFormat, AFailureIsTheFirstOfItsTextConditionAndCode)
 
 TEST(ClientFormat, Enumerations)
 {
+    EXPECT_EQ(std::format("{}", client::topic_address("news").type), "topic");
     EXPECT_EQ(std::format("{}", outcome_kind::released), "released");
     EXPECT_EQ(std::format("{}", client::connection_state::recovering), "recovering");
     EXPECT_EQ(std::format("[{:7}]", client::log_level::info), "[info   ]");

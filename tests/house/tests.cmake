@@ -241,6 +241,26 @@ if(TARGET sluice_client AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT CMAKE_C
     set_tests_properties(house.reflected_structs PROPERTIES LABELS house TIMEOUT 60)
 endif()
 
+# A coroutine that nothing would await is one error, which names consume().
+if(TARGET sluice_dispatch)
+    set(on_message "r.on_message(handler)")
+    set(dispatcher "d.register_consumer(r, {}, handler)")
+    foreach(taker IN ITEMS on_message dispatcher)
+        set(source ${PROJECT_BINARY_DIR}/house/coroutine_for_${taker}.cpp)
+        set(call ${${taker}})
+        file(CONFIGURE OUTPUT ${source} @ONLY CONTENT [[
+#include <sluice/dispatch/dispatcher.hpp>
+boost::asio::awaitable<void> handler(sluice::client::delivery);
+void f(sluice::client::receiver const& r, sluice::dispatch::dispatcher& d) { @call@; }
+]])
+        add_test(NAME house.coroutine_for_${taker} COMMAND_EXPAND_LISTS
+            COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -fsyntax-only
+                "-I$<JOIN:$<TARGET_PROPERTY:sluice_client,INCLUDE_DIRECTORIES>,;-I>" ${source})
+        set_tests_properties(house.coroutine_for_${taker} PROPERTIES LABELS house TIMEOUT 120
+            PASS_REGULAR_EXPRESSION "error: [^\n]*use connection::consume" FAIL_REGULAR_EXPRESSION "error: .*error: ")
+    endforeach()
+endif()
+
 if(TARGET sluice_client AND NOT MSVC)
     add_test(NAME house.foreign_macros COMMAND_EXPAND_LISTS
         COMMAND Python3::Interpreter -B ${house}/foreign_macros.py ${CMAKE_CXX_COMPILER}

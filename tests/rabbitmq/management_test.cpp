@@ -318,7 +318,7 @@ TEST_F(RabbitMqManagement, TokenRenewalOutlastsAFailingProviderAndAReconnect)
 
 TEST_F(RabbitMqManagement, TokenRenewalEndsWithItsHandle)
 {
-    auto released = std::make_shared<std::promise<void>>();
+    auto released = std::make_unique<std::promise<void>>();  // makes the provider move-only
     auto const gone = released->get_future();
     {
         token_renewal const renewal{
@@ -392,8 +392,8 @@ TEST_F(RabbitMqManagement, EveryCallCompletesOnceWhenTheContainerIsDestroyed)
         doomed.async_delete_exchange("x", count);
         doomed.async_bind(b, count);
         doomed.async_unbind(b, count);
-        doomed.async_set_token("t", {}, count);
-        management::async_open(on, {}, count);
+        doomed.async_set_token("t", count);
+        management::async_open(on, count);
     }
     brief.reset();
     EXPECT_EQ(completed, 10 * rounds);

@@ -596,7 +596,7 @@ TEST_F(Redis, TheEndOfTheContainerDeliversAcknowledgementsAndEndsCalls)
     std::future<std::optional<int>> waiting;
     {
         client::container brief;
-        c = numbers::open(async_connect(brief, server->url(), {}, use_future).get(), "c",
+        c = numbers::open(async_connect(brief, server->url(), use_future).get(), "c",
                           {.capacity = 100, .async_ack = true, .async_ack_delay = 1h});
         c.send(1);
         c.recv();

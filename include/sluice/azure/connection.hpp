@@ -55,21 +55,34 @@ public:
     /// Opens a receiver on a queue, `TOPIC/Subscriptions/NAME`, or either with `/$DeadLetterQueue`.
     receiver open_receiver(std::string entity, receiver_options options = {}) const;
     template <class Token = client::default_token>
-    auto async_open_receiver(std::string entity, receiver_options options, Token&& token = {}) const
+    auto async_open_receiver(std::string entity, receiver_options options = {},
+                             Token&& token = {}) const
     {
         return spawn(open_receiver_task(service_, std::move(entity), std::move(options)),
                      std::forward<Token>(token));
+    }
+    template <client::detail::token_in_place_of<receiver_options> Token>
+    auto async_open_receiver(std::string entity, Token&& token) const
+    {
+        return async_open_receiver(std::move(entity), receiver_options{},
+                                   std::forward<Token>(token));
     }
     /// Opens a receiver on one partition of an event hub.
     partition_receiver open_partition(std::string hub, std::string partition_id,
                                       partition_options options = {}) const;
     template <class Token = client::default_token>
-    auto async_open_partition(std::string hub, std::string partition_id, partition_options options,
-                              Token&& token = {}) const
+    auto async_open_partition(std::string hub, std::string partition_id,
+                              partition_options options = {}, Token&& token = {}) const
     {
         return spawn(open_partition_task(service_, std::move(hub), std::move(partition_id),
                                          std::move(options)),
                      std::forward<Token>(token));
+    }
+    template <client::detail::token_in_place_of<partition_options> Token>
+    auto async_open_partition(std::string hub, std::string partition_id, Token&& token) const
+    {
+        return async_open_partition(std::move(hub), std::move(partition_id), partition_options{},
+                                    std::forward<Token>(token));
     }
     /// Lists the partitions of an event hub.
     std::vector<std::string> partition_ids(std::string hub) const;
@@ -134,13 +147,19 @@ SLUICE_EXPORT task<connection> connect_task(client::container& container, std::s
 SLUICE_EXPORT connection connect(client::container& container, std::string_view text,
                                  connection_options options = {});
 template <class Token = client::default_token>
-auto async_connect(client::container& container, std::string text, connection_options options,
+auto async_connect(client::container& container, std::string text, connection_options options = {},
                    Token&& token = {})
 {
     return client::detail::spawn(
         container.get_executor(),
         detail::connect_task(container, std::move(text), std::move(options)),
         std::forward<Token>(token));
+}
+template <client::detail::token_in_place_of<connection_options> Token>
+auto async_connect(client::container& container, std::string text, Token&& token)
+{
+    return azure::async_connect(container, std::move(text), connection_options{},
+                                std::forward<Token>(token));
 }
 
 }  // namespace sluice::azure

@@ -47,11 +47,16 @@ public:
 
     /// Waits for the next event. Errors: error::timed_out after `timeout`; a codec error if the
     /// event is malformed, which skips it.
-    event receive(milliseconds timeout = client::no_timeout) const;
+    event receive(any_duration timeout = client::no_timeout) const;
     template <class Token = client::default_token>
-    auto async_receive(milliseconds timeout, Token&& token = {}) const
+    auto async_receive(any_duration timeout = client::no_timeout, Token&& token = {}) const
     {
         return spawn(receive_task(*this, timeout), std::forward<Token>(token));
+    }
+    template <client::detail::token Token>
+    auto async_receive(Token&& token) const
+    {
+        return async_receive(client::no_timeout, std::forward<Token>(token));
     }
 
 private:

@@ -8,6 +8,7 @@
 
 namespace sluice::azure {
 
+using client::any_duration;
 using client::milliseconds;
 
 namespace detail {

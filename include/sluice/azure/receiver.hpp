@@ -49,11 +49,16 @@ public:
 
     /// Waits for a message. Errors: error::timed_out after `timeout`; a codec error if the message
     /// is malformed.
-    received_message receive(milliseconds timeout = client::no_timeout) const;
+    received_message receive(any_duration timeout = client::no_timeout) const;
     template <class Token = client::default_token>
-    auto async_receive(milliseconds timeout, Token&& token = {}) const
+    auto async_receive(any_duration timeout = client::no_timeout, Token&& token = {}) const
     {
         return spawn(receive_task(*this, timeout), std::forward<Token>(token));
+    }
+    template <client::detail::token Token>
+    auto async_receive(Token&& token) const
+    {
+        return async_receive(client::no_timeout, std::forward<Token>(token));
     }
 
     /// Removes `m` from the queue. Like the other three settlements, it waits for the service's
@@ -86,12 +91,17 @@ public:
     /// Moves `m` to the dead-letter queue.
     void dead_letter(received_message const& m, dead_letter_reason why = {}) const;
     template <class Token = client::default_token>
-    auto async_dead_letter(received_message const& m, dead_letter_reason why,
+    auto async_dead_letter(received_message const& m, dead_letter_reason why = {},
                            Token&& token = {}) const
     {
         return spawn(
             settle_task(*this, {m.lock_token, m.delivery}, settlement::dead_letter, std::move(why)),
             std::forward<Token>(token));
+    }
+    template <client::detail::token_in_place_of<dead_letter_reason> Token>
+    auto async_dead_letter(received_message const& m, Token&& token) const
+    {
+        return async_dead_letter(m, dead_letter_reason{}, std::forward<Token>(token));
     }
     /// Extends the lock on `m`. With sessions, use renew_session_lock(). @returns its new expiry
     time_point renew_lock(received_message const& m) const;
@@ -105,10 +115,15 @@ public:
     std::vector<received_message> peek(std::int32_t count_max,
                                        std::int64_t from_sequence_number = 1) const;
     template <class Token = client::default_token>
-    auto async_peek(std::int32_t count_max, std::int64_t from_sequence_number,
+    auto async_peek(std::int32_t count_max, std::int64_t from_sequence_number = 1,
                     Token&& token = {}) const
     {
         return spawn(peek_task(*this, count_max, from_sequence_number), std::forward<Token>(token));
+    }
+    template <client::detail::token_in_place_of<std::int64_t> Token>
+    auto async_peek(std::int32_t count_max, Token&& token) const
+    {
+        return async_peek(count_max, std::int64_t{1}, std::forward<Token>(token));
     }
     /// Receives deferred messages in this receiver's mode.
     std::vector<received_message> receive_deferred(

@@ -83,17 +83,23 @@ public:
                 return code ? basic_channel{} : basic_channel{raw.held.owner()};
             });
     }
+    /// With the default options. @param on a client::connection or a store
+    template <class Backend, client::detail::token_in_place_of<options> Token>
+    static auto async_open(Backend const& on, std::string name, Token&& token)
+    {
+        return async_open(on, std::move(name), options{}, std::forward<Token>(token));
+    }
 
     // ---- send
 
     /// Waits while the channel is full; at capacity 0 until a receiver has picked the value up.
     /// Also: errc::channel_closed.
-    void send(T const& value, milliseconds timeout = no_timeout) const
+    void send(T const& value, any_duration timeout = no_timeout) const
     {
         detail::wait(sending(value, false, timeout), nothing);
     }
     template <class Token>
-    auto async_send(T const& value, milliseconds timeout, Token&& token) const
+    auto async_send(T const& value, any_duration timeout, Token&& token) const
     {
         return detail::call(get_executor(), std::forward<Token>(token),
                             sending(value, false, timeout), nothing);
@@ -121,12 +127,12 @@ public:
     /// The next value, acknowledged as it is handed over. Nothing: closed and drained. A value that
     /// the codec cannot decode becomes a dead letter, and the call fails with errc::undecodable.
     /// undecodable_value and take_undecodable() have its bytes.
-    std::optional<T> recv(milliseconds timeout = no_timeout) const
+    std::optional<T> recv(any_duration timeout = no_timeout) const
     {
         return detail::wait(receiving(1, false, false, timeout), detail::take_value<T, Codec>);
     }
     template <class Token>
-    auto async_recv(milliseconds timeout, Token&& token) const
+    auto async_recv(any_duration timeout, Token&& token) const
     {
         return detail::call(get_executor(), std::forward<Token>(token),
                             receiving(1, false, false, timeout), &detail::take_value<T, Codec>);
@@ -149,12 +155,12 @@ public:
     }
     /// Waits for one value and takes up to `max` that are there. Empty: closed and drained. Values
     /// that the codec does not take are left out, and are an error of the next receive.
-    std::vector<T> recv_batch(std::uint32_t max, milliseconds timeout = no_timeout) const
+    std::vector<T> recv_batch(std::uint32_t max, any_duration timeout = no_timeout) const
     {
         return detail::wait(receiving(max, false, false, timeout), take_batch);
     }
     template <class Token>
-    auto async_recv_batch(std::uint32_t max, milliseconds timeout, Token&& token) const
+    auto async_recv_batch(std::uint32_t max, any_duration timeout, Token&& token) const
     {
         return detail::call(get_executor(), std::forward<Token>(token),
                             receiving(max, false, false, timeout), take_batch);
@@ -165,12 +171,12 @@ public:
         return async_recv_batch(max, no_timeout, std::forward<Token>(token));
     }
     /// The next value, to be acknowledged by hand. Also: errc::at_most_once_refused.
-    std::optional<received<T>> recv_ack(milliseconds timeout = no_timeout) const
+    std::optional<received<T>> recv_ack(any_duration timeout = no_timeout) const
     {
         return detail::wait(receiving(1, false, true, timeout), take_held);
     }
     template <class Token>
-    auto async_recv_ack(milliseconds timeout, Token&& token) const
+    auto async_recv_ack(any_duration timeout, Token&& token) const
     {
         return detail::call(get_executor(), std::forward<Token>(token),
                             receiving(1, false, true, timeout), take_held);
@@ -184,7 +190,7 @@ public:
     std::optional<undecodable> take_undecodable() const { return core_->take_undecodable(); }
 
     /// For coroutines: `while (auto v = co_await jobs.next())`.
-    auto next(milliseconds timeout = no_timeout) const { return next_value{*this, timeout}; }
+    auto next(any_duration timeout = no_timeout) const { return next_value{*this, timeout}; }
 
     /// For plain threads: `for (auto& v : jobs)` until it is closed and drained. A value is
     /// acknowledged when the loop advances or is left, unless an exception leaves it. A receive
@@ -248,7 +254,7 @@ public:
                           detail::until_stopped{std::move(request)});
     }
     template <detail::stop_token Stop>
-    void send(T const& value, milliseconds timeout, Stop request) const
+    void send(T const& value, any_duration timeout, Stop request) const
     {
         async_send(value, timeout, detail::until_stopped{std::move(request)});
     }
@@ -263,7 +269,7 @@ public:
         return async_try_send(value, detail::until_stopped{std::move(request)});
     }
     template <detail::stop_token Stop>
-    std::optional<T> recv(milliseconds timeout, Stop request) const
+    std::optional<T> recv(any_duration timeout, Stop request) const
     {
         return async_recv(timeout, detail::until_stopped{std::move(request)});
     }
@@ -278,7 +284,7 @@ public:
         return async_try_recv(detail::until_stopped{std::move(request)});
     }
     template <detail::stop_token Stop>
-    std::vector<T> recv_batch(std::uint32_t max, milliseconds timeout, Stop request) const
+    std::vector<T> recv_batch(std::uint32_t max, any_duration timeout, Stop request) const
     {
         return async_recv_batch(max, timeout, detail::until_stopped{std::move(request)});
     }
@@ -288,7 +294,7 @@ public:
         return async_recv_batch(max, detail::until_stopped{std::move(request)});
     }
     template <detail::stop_token Stop>
-    std::optional<received<T>> recv_ack(milliseconds timeout, Stop request) const
+    std::optional<received<T>> recv_ack(any_duration timeout, Stop request) const
     {
         return async_recv_ack(timeout, detail::until_stopped{std::move(request)});
     }

@@ -11,6 +11,7 @@
 namespace sluice::channels {
 
 using channel_protocol::guarantee;
+using client::any_duration;
 using client::milliseconds;
 using client::no_timeout;
 

@@ -190,7 +190,7 @@ public:
 
     /// If no case is ready in that time, the select ends with error::timed_out: wait() and co_await
     /// throw it. The channels are as if it had not been asked.
-    selection within(milliseconds timeout) &&
+    selection within(any_duration timeout) &&
     {
         timeout_ = timeout;
         return std::move(*this);
@@ -339,7 +339,7 @@ public:
     }
 
     /// As of the other: error::timed_out if no case is ready in that time.
-    selection within(milliseconds timeout) &&
+    selection within(any_duration timeout) &&
     {
         timeout_ = timeout;
         return std::move(*this);

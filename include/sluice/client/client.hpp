@@ -1,8 +1,8 @@
-// The client: the container, connections, sessions, links, transactions, pipelines and listeners.
+// The client: the container, connections, sessions, links, transactions, pipelines, requests and
+// listeners.
 //
-// Include these from <sluice/client/...> if you need them: connect_config.hpp, requester.hpp,
-// responder.hpp, source_filters.hpp (selectors), structs.hpp (your own types as bodies) and
-// trace_context.hpp.
+// Include these from <sluice/client/...> if you need them: connect_config.hpp, source_filters.hpp
+// (selectors), structs.hpp (your own types as bodies) and trace_context.hpp.
 #pragma once
 
 #include <sluice/client/body_stream.hpp>

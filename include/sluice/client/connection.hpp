@@ -5,6 +5,8 @@
 #include <sluice/client/counters.hpp>
 #include <sluice/client/notifications.hpp>
 #include <sluice/client/reconnect.hpp>
+#include <sluice/client/requester.hpp>
+#include <sluice/client/responder.hpp>
 #include <sluice/client/session.hpp>
 #include <sluice/export.hpp>
 
@@ -124,7 +126,7 @@ public:
     /// @param address a string or a typed_address
     /// @param handler takes a delivery, and returns void or boost::asio::awaitable<void>
     template <class Address, class Handler, detail::token Token = default_token>
-    auto async_consume(Address address, Handler handler, consumer_options options,
+    auto async_consume(Address address, Handler handler, consumer_options options = {},
                        Token&& token = {}) const
     {
         set_source(options.receiver.source, std::move(address));
@@ -134,6 +136,12 @@ public:
                 self.start_consume(detail::as_consumer_handler(std::move(h)), std::move(o),
                                    std::move(r));
             });
+    }
+    template <class Address, class Handler, detail::token_in_place_of<consumer_options> Token>
+    auto async_consume(Address address, Handler handler, Token&& token) const
+    {
+        return async_consume(std::move(address), std::move(handler), consumer_options{},
+                             std::forward<Token>(token));
     }
     /// Blocking. @throws boost::system::system_error
     template <class Address, class Handler>
@@ -145,6 +153,73 @@ public:
             start_consume(detail::as_consumer_handler(std::move(handler)), std::move(options),
                           std::move(r));
         });
+    }
+
+    /// requester::open() on the default session.
+    /// @param address a string or a typed_address
+    template <class Address>
+    requester open_requester(Address const& address, requester_options options = {}) const
+    {
+        return requester::open(default_session(), address, std::move(options));
+    }
+    template <class Address, detail::token Token = default_token>
+    auto async_open_requester(Address const& address, requester_options options = {},
+                              Token&& token = {}) const
+    {
+        return requester::async_open(default_session(), address, std::move(options),
+                                     std::forward<Token>(token));
+    }
+    template <class Address, detail::token_in_place_of<requester_options> Token>
+    auto async_open_requester(Address const& address, Token&& token) const
+    {
+        return async_open_requester(address, requester_options{}, std::forward<Token>(token));
+    }
+    /// Blocking. A stop request has the effect of cancelling the asynchronous form.
+    template <class Address, detail::stop_token Stop>
+    requester open_requester(Address const& address, requester_options options, Stop stop) const
+    {
+        return requester::open(default_session(), address, std::move(options), std::move(stop));
+    }
+    template <class Address, detail::stop_token Stop>
+    requester open_requester(Address const& address, Stop stop) const
+    {
+        return open_requester(address, requester_options{}, std::move(stop));
+    }
+
+    /// responder::open() on the default session.
+    /// @param address a string or a typed_address
+    template <class Address, class Serve>
+    [[nodiscard]] responder open_responder(Address const& address, Serve serve,
+                                           responder_options options = {}) const
+    {
+        return responder::open(default_session(), address, std::move(serve),
+                               std::move(options));
+    }
+    template <class Address, class Serve, detail::token Token = default_token>
+    auto async_open_responder(Address const& address, Serve serve, responder_options options = {},
+                              Token&& token = {}) const
+    {
+        return responder::async_open(default_session(), address, std::move(serve),
+                                     std::move(options), std::forward<Token>(token));
+    }
+    template <class Address, class Serve, detail::token_in_place_of<responder_options> Token>
+    auto async_open_responder(Address const& address, Serve serve, Token&& token) const
+    {
+        return async_open_responder(address, std::move(serve), responder_options{},
+                                    std::forward<Token>(token));
+    }
+    /// Blocking. A stop request has the effect of cancelling the asynchronous form.
+    template <class Address, class Serve, detail::stop_token Stop>
+    [[nodiscard]] responder open_responder(Address const& address, Serve serve,
+                                           responder_options options, Stop stop) const
+    {
+        return responder::open(default_session(), address, std::move(serve), std::move(options),
+                               std::move(stop));
+    }
+    template <class Address, class Serve, detail::stop_token Stop>
+    [[nodiscard]] responder open_responder(Address const& address, Serve serve, Stop stop) const
+    {
+        return open_responder(address, std::move(serve), responder_options{}, std::move(stop));
     }
 
     /// Closes the connection. No handler starts any more, and running ones may finish first
@@ -191,12 +266,14 @@ public:
     /// order of registration, each within connection_options::timeout. They may block, except in
     /// direct mode, and can use only links with the option `attach_first`.
     ///
-    /// The connection keeps no step alive: it is removed when the result is destroyed.
-    [[nodiscard]] step_registration on_reconnect(std::function<void(reconnect_step)> step) const;
+    /// The connection keeps no step alive: it is removed when the result is destroyed. A step may
+    /// be move-only.
+    [[nodiscard]] step_registration on_reconnect(
+        detail::unique_handler<void(reconnect_step)> step) const;
     /// Completes after `delay`, or earlier with the connection's error when that ends. It does not
     /// keep the connection open. Use it to renew a token.
     template <detail::token Token = default_token>
-    auto async_sleep(milliseconds delay, Token&& token = {}) const
+    auto async_sleep(any_duration delay, Token&& token = {}) const
     {
         return detail::initiate<>(get_executor(), std::forward<Token>(token),
                                   [self = *this, delay](auto r) {

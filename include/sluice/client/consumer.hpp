@@ -105,11 +105,16 @@ public:
     /// the other messages to the broker. After `timeout`, or when cancelled, it detaches at once
     /// and fails. A handler may call it.
     template <detail::token Token = default_token>
-    auto async_stop(milliseconds timeout, Token&& token = {}) const
+    auto async_stop(any_duration timeout = default_timeout, Token&& token = {}) const
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
             [self = *this, timeout](auto r) { self.start_stop(timeout, std::move(r)); });
+    }
+    template <detail::token Token>
+    auto async_stop(Token&& token) const
+    {
+        return async_stop(default_timeout, std::forward<Token>(token));
     }
     /// Blocks until the running handlers have returned and the other messages are back with the
     /// broker. After `timeout`, it detaches at once and throws.
@@ -117,7 +122,7 @@ public:
     /// One exception, also for async_stop(): it does not wait for a handler that has settled its
     /// message and has then been blocked in a Sluice call for 0.5 s. Call wait() or
     /// connection::close() before you destroy the objects that such a handler uses.
-    void stop(milliseconds timeout = default_timeout) const;
+    void stop(any_duration timeout = default_timeout) const;
 
     /// Starts no handler or retry until resume(), and does not wait for those that have started.
     /// The consumer keeps its messages, so a pause costs no delivery attempt. A handler may call

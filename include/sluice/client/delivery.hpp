@@ -13,6 +13,13 @@
 
 namespace sluice::client {
 
+namespace detail {
+inline amqp_error described_as(std::string_view description)
+{
+    return {.condition = condition::internal_error, .description = std::string{description}};
+}
+}  // namespace detail
+
 /// What to tell the sender with `modify`. [3.4.5]
 struct modification {
     bool delivery_failed = true;
@@ -103,6 +110,17 @@ public:
     std::error_code try_release() const;
     std::error_code try_reject(amqp_error why = {}) const;
     std::error_code try_modify(modification how = {}) const;
+    /// Rejects with `why` as the description, and the condition amqp:internal-error.
+    template <detail::string_like Text>
+    void reject(Text const& why) const
+    {
+        reject(detail::described_as(why));
+    }
+    template <detail::string_like Text>
+    std::error_code try_reject(Text const& why) const
+    {
+        return try_reject(detail::described_as(why));
+    }
     /// Any encoded state, such as a transactional-state; empty: settled without one.
     void answer(bytes encoded_state) const;
 

@@ -1,4 +1,5 @@
-// Containers, connections, sessions, links, transactions and pipelines, for a shorter compile time.
+// Containers, connections, sessions, links, transactions, pipelines and request-reply, for a
+// shorter compile time.
 //
 // The classes are the same as in client.hpp, which also includes the engine, message_writer,
 // observer, net::sasl_users, and Asio's sockets and use_future.

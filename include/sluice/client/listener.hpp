@@ -35,8 +35,9 @@ struct listener_options {
     session_options session{};
     std::size_t connections_max = 10'000;    ///< the next waits in the backlog
     milliseconds handshake_timeout{10'000};  ///< from the socket to the open; then it is closed
-    std::optional<net::tls_server_options> tls{};  ///< set: TLS, and nothing without it
-    bool websocket = false;                        ///< AMQP over WebSocket, and nothing else
+    /// Set, also to `{}`: TLS, and nothing without it.
+    optional_options<net::tls_server_options> tls = std::nullopt;
+    bool websocket = false;  ///< AMQP over WebSocket, and nothing else
     /// Whose web pages may connect besides the server's own: "https://example.org", or "*".
     std::vector<std::string> websocket_origins{};
     /// Told with a text of each TLS or WebSocket handshake that failed: which check, for whom. Runs
@@ -201,7 +202,7 @@ public:
     /// listener_options::stop_timeout, and closes each connection with `why`. Completes when all
     /// are gone and on_closed has returned. Harmless when called again.
     template <detail::token Token = default_token>
-    auto async_stop(amqp_error why, Token&& token = {}) const
+    auto async_stop(amqp_error why = stopping(), Token&& token = {}) const
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
@@ -209,15 +210,22 @@ public:
                 self.start_stop(std::move(why), std::move(r));
             });
     }
-    void stop(amqp_error why = {.condition = condition::connection_forced,
-                                .description = "the server is stopping",
-                                .info = {}}) const;
+    template <detail::token Token>
+    auto async_stop(Token&& token) const
+    {
+        return async_stop(stopping(), std::forward<Token>(token));
+    }
+    void stop(amqp_error why = stopping()) const;
     executor get_executor() const;
 
 private:
     friend class container;
     explicit listener(std::shared_ptr<detail::listener_core> core) noexcept : core_{std::move(core)}
     {
+    }
+    static amqp_error stopping()
+    {
+        return {.condition = condition::connection_forced, .description = "the server is stopping"};
     }
     void start_stop(amqp_error why, detail::reply_ptr<> r) const;
 

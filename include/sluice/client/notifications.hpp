@@ -29,7 +29,7 @@ public:
     /// The oldest fact, if one is there.
     std::optional<T> try_next() const { return channel_->try_next(); }
     /// Waits for one. Nothing: the time is over, or the channel is closed and empty.
-    std::optional<T> next(milliseconds timeout = no_timeout) const
+    std::optional<T> next(any_duration timeout = no_timeout) const
     {
         detail::require_blocking_allowed();
         return channel_->next(timeout);

@@ -4,7 +4,9 @@
 #pragma once
 
 #include <sluice/audit/finding.hpp>
+#include <sluice/client/any_duration.hpp>
 #include <sluice/client/log.hpp>
+#include <sluice/client/optional_options.hpp>
 #include <sluice/codec/detail/formatter.hpp>
 #include <sluice/codec/messaging.hpp>
 #include <sluice/engine/options.hpp>
@@ -177,9 +179,9 @@ struct connection_options {
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
     encoded_map properties{};
-    /// Unset: a lost connection ends everything on it. Set: it comes back, with what is on it. The
-    /// first connect() tries each URL once.
-    std::optional<reconnect_options> reconnect{};
+    /// Unset: a lost connection ends everything on it. Set, also to `{}`: it comes back, with what
+    /// is on it. The first connect() tries each URL once.
+    optional_options<reconnect_options> reconnect = std::nullopt;
     /// An HTTP CONNECT proxy for every URL of this connection. The environment is not consulted.
     net::proxy_options proxy{};
     /// Extra headers for the upgrade request of ws:// and wss://, such as Authorization.
@@ -385,6 +387,8 @@ template <>
 struct format_traits<client::sasl_choice> : by_enumerator {};
 template <>
 struct format_traits<client::audit_mode> : by_enumerator {};
+template <>
+struct format_traits<client::typed_address::kind> : by_enumerator {};
 template <>
 struct format_traits<client::surplus_release> : by_enumerator {};
 }  // namespace sluice::detail

@@ -5,6 +5,7 @@
 #include <sluice/client/delivery.hpp>
 #include <sluice/client/detail/handler.hpp>
 #include <sluice/client/detail/reply.hpp>
+#include <sluice/client/detail/until_empty.hpp>
 #include <sluice/client/notifications.hpp>
 #include <sluice/client/options.hpp>
 #include <sluice/client/remote.hpp>
@@ -38,7 +39,7 @@ public:
     /// A Service Bus receiver without a prefetch asks the service for a message, and allows it an
     /// answer time of 0.25 to 1 s, even if `timeout` is shorter: docs/guides/azure-service-bus.md.
     template <detail::token Token = default_token>
-    auto async_receive(milliseconds timeout, Token&& token = {}) const
+    auto async_receive(any_duration timeout, Token&& token = {}) const
     {
         return detail::initiate<delivery>(get_executor(), std::forward<Token>(token),
                                           [self = *this, timeout](auto r) {
@@ -51,10 +52,10 @@ public:
         return async_receive(no_timeout, std::forward<Token>(token));
     }
     /// Blocking. @throws boost::system::system_error
-    delivery receive(milliseconds timeout = no_timeout) const;
+    delivery receive(any_duration timeout = no_timeout) const;
     /// Blocking. A stop request has the effect of cancelling async_receive().
     template <detail::stop_token Stop>
-    delivery receive(milliseconds timeout, Stop stop) const
+    delivery receive(any_duration timeout, Stop stop) const
     {
         return async_receive(timeout, detail::stopped_by(std::move(stop)));
     }
@@ -78,7 +79,7 @@ public:
     /// cancellation: as async_receive(). It turns on a prefetch that drain() has turned off. With
     /// manual credit, it requests one message if no credit is left.
     template <detail::token Token = default_token>
-    auto async_receive_unless_empty(milliseconds timeout, Token&& token = {}) const
+    auto async_receive_unless_empty(any_duration timeout, Token&& token = {}) const
     {
         return detail::initiate<delivery>(get_executor(), std::forward<Token>(token),
                                           [self = *this, timeout](auto r) {
@@ -91,13 +92,24 @@ public:
         return async_receive_unless_empty(default_timeout, std::forward<Token>(token));
     }
     /// Blocking. @throws boost::system::system_error
-    delivery receive_unless_empty(milliseconds timeout = default_timeout) const;
+    delivery receive_unless_empty(any_duration timeout = default_timeout) const;
+    /// An input range that calls receive_unless_empty() for each element, and throws its errors:
+    ///
+    ///     for (auto d : from.until_empty()) d.accept();
+    ///
+    /// It holds a handle on this receiver. A delivery that you drop unsettled comes again.
+    [[nodiscard]] detail::until_empty_range<receiver> until_empty(
+        any_duration timeout = default_timeout) const
+    {
+        return {*this, timeout};
+    }
 
     /// Waits for one delivery as async_receive() does, and adds those that have already arrived, up
     /// to `count_max` in all. A `count_max` of 0 is error::invalid_argument. On Service Bus, a
     /// batch that is not full can wait for the answer time.
     template <detail::token Token = default_token>
-    auto async_receive_batch(std::size_t count_max, milliseconds timeout, Token&& token = {}) const
+    auto async_receive_batch(std::size_t count_max, any_duration timeout = no_timeout,
+                             Token&& token = {}) const
     {
         return detail::initiate<std::vector<delivery>>(
             get_executor(), std::forward<Token>(token),
@@ -105,17 +117,22 @@ public:
                 self.start_batch(count_max, timeout, std::move(r));
             });
     }
+    template <detail::token Token>
+    auto async_receive_batch(std::size_t count_max, Token&& token) const
+    {
+        return async_receive_batch(count_max, no_timeout, std::forward<Token>(token));
+    }
     std::vector<delivery> receive_batch(std::size_t count_max,
-                                        milliseconds timeout = no_timeout) const;
+                                        any_duration timeout = no_timeout) const;
     template <detail::stop_token Stop>
-    std::vector<delivery> receive_batch(std::size_t count_max, milliseconds timeout,
+    std::vector<delivery> receive_batch(std::size_t count_max, any_duration timeout,
                                         Stop stop) const
     {
         return async_receive_batch(count_max, timeout, detail::stopped_by(std::move(stop)));
     }
 
     /// From now on `handler` gets each delivery, one after the other, on the session's executor. An
-    /// empty handler ends that. It may be move-only.
+    /// empty handler ends that. It may be move-only. For a coroutine, use connection::consume().
     ///
     /// A handler may call anything from within: set another handler, close anything, drop the last
     /// handle. What it throws goes to container_options::on_exception; the delivery, unless
@@ -164,14 +181,19 @@ public:
     /// Sluice call for 0.5 s. Call connection::close() before you destroy the objects that such a
     /// handler uses.
     template <detail::token Token = default_token>
-    auto async_stop(milliseconds timeout, Token&& token = {}) const
+    auto async_stop(any_duration timeout = default_timeout, Token&& token = {}) const
     {
         return detail::initiate<>(get_executor(), std::forward<Token>(token),
                                   [self = *this, timeout](auto r) {
                                       self.start_stop(timeout, std::move(r));
                                   });
     }
-    void stop(milliseconds timeout = default_timeout) const;
+    template <detail::token Token>
+    auto async_stop(Token&& token) const
+    {
+        return async_stop(default_timeout, std::forward<Token>(token));
+    }
+    void stop(any_duration timeout = default_timeout) const;
 
     /// Closes the link. A durable subscription is kept. No handler starts, and a running one may
     /// finish (docs/guides/shutdown.md). Prefetched messages are released, and other unsettled

@@ -39,8 +39,8 @@ struct requester_counters {
 /// to the same one. Thread-safe. Once the last handle is gone, requests without a reply end with
 /// error::operation_aborted and the links are detached.
 ///
-///     auto const service = requester::open(session, "prices");
-///     message const reply = service.request(message{"tea"});
+///     auto const service = connection.open_requester("prices");
+///     message const reply = service.request("tea");
 ///
 /// On a connection that recovers, the peer gives a new reply address: requests that it has not
 /// taken by then use it, replies to others are lost, and these end at their deadlines.
@@ -55,7 +55,7 @@ public:
     /// Attaches both links. Errors: those of session::async_open_sender(). Cancelling detaches what
     /// was attached.
     template <detail::token Token = default_token>
-    static auto async_open(session const& on, std::string address, requester_options options,
+    static auto async_open(session const& on, std::string address, requester_options options = {},
                            Token&& token = {})
     {
         return detail::initiate<requester>(on.get_executor(), std::forward<Token>(token),
@@ -66,19 +66,20 @@ public:
                                            });
     }
     /// Blocking. @throws boost::system::system_error
-    static requester open(session const& on, std::string address, requester_options options = {})
-    {
-        return detail::wait_for<requester>([&](detail::reply_ptr<requester> r) {
-            start_open(on, std::move(address), std::move(options), std::move(r));
-        });
-    }
+    static requester open(session const& on, std::string address, requester_options options = {});
     /// The same for queue_address() and topic_address().
     template <detail::token Token = default_token>
-    static auto async_open(session const& on, typed_address address, requester_options options,
-                           Token&& token = {})
+    static auto async_open(session const& on, typed_address address,
+                           requester_options options = {}, Token&& token = {})
     {
         address.apply_to(options.sender.target);
         return async_open(on, std::move(address.name), std::move(options),
+                          std::forward<Token>(token));
+    }
+    template <class Address, detail::token_in_place_of<requester_options> Token>
+    static auto async_open(session const& on, Address&& address, Token&& token)
+    {
+        return async_open(on, std::forward<Address>(address), requester_options{},
                           std::forward<Token>(token));
     }
     static requester open(session const& on, typed_address address, requester_options options = {})
@@ -105,7 +106,7 @@ public:
     /// modified (the peer did not take it); error::queue_full (waiting_max); the links' end.
     /// @param timeout 0: requester_options::timeout
     template <detail::token Token = default_token>
-    auto async_request(message m, milliseconds timeout, Token&& token = {}) const
+    auto async_request(message m, any_duration timeout, Token&& token = {}) const
     {
         return detail::initiate<message>(
             get_executor(), std::forward<Token>(token),
@@ -120,15 +121,10 @@ public:
     }
     /// Blocking; may be called from handlers of the same session.
     /// @throws boost::system::system_error
-    message request(message m, milliseconds timeout = milliseconds{0}) const
-    {
-        return detail::wait_for<message>([&](detail::reply_ptr<message> r) {
-            start_request(std::move(m), timeout, std::move(r));
-        });
-    }
+    message request(message m, any_duration timeout = milliseconds{0}) const;
     /// Blocking. A stop request has the effect of cancelling async_request().
     template <detail::stop_token Stop>
-    message request(message m, milliseconds timeout, Stop stop) const
+    message request(message m, any_duration timeout, Stop stop) const
     {
         return async_request(std::move(m), timeout, detail::stopped_by(std::move(stop)));
     }
@@ -136,6 +132,17 @@ public:
     message request(message m, Stop stop) const
     {
         return request(std::move(m), milliseconds{0}, std::move(stop));
+    }
+    /// The same calls for a message whose body is a string.
+    template <detail::string_like Text, class... Rest>
+    auto async_request(Text const& body, Rest&&... rest) const
+    {
+        return async_request(message{std::string_view{body}}, std::forward<Rest>(rest)...);
+    }
+    template <detail::string_like Text, class... Rest>
+    message request(Text const& body, Rest&&... rest) const
+    {
+        return request(message{std::string_view{body}}, std::forward<Rest>(rest)...);
     }
 
     /// The same calls for a struct, for another type that has a codec, or for the result of

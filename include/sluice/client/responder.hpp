@@ -42,6 +42,11 @@ public:
     /// The request cannot be processed, now or later. Where the broker redelivers a rejected
     /// message, the rejection waits for a backoff.
     void reject(amqp_error why) const;
+    template <detail::string_like Text>
+    void reject(Text const& why) const
+    {
+        reject(detail::described_as(why));
+    }
 
 private:
     friend class detail::responder_core;
@@ -58,7 +63,7 @@ using request_function = unique_handler<sluice::message(sluice::message const&)>
 /// Serves requests from one address. A handle; copies refer to the same one. Thread-safe. Once the
 /// last handle is gone it takes no more requests.
 ///
-///     auto const serving = responder::open(session, "prices", [](message const& m) {
+///     auto const serving = connection.open_responder("prices", [](message const& m) {
 ///         return message{price_of(m)};
 ///     });
 ///
@@ -86,7 +91,7 @@ public:
     /// attached.
     template <class Serve, detail::token Token = default_token>
     static auto async_open(session const& on, std::string address, Serve serve,
-                           responder_options options, Token&& token = {})
+                           responder_options options = {}, Token&& token = {})
     {
         return detail::initiate<responder>(
             on.get_executor(), std::forward<Token>(token),
@@ -98,10 +103,16 @@ public:
     /// The same for queue_address() and topic_address().
     template <class Serve, detail::token Token = default_token>
     static auto async_open(session const& on, typed_address address, Serve serve,
-                           responder_options options, Token&& token = {})
+                           responder_options options = {}, Token&& token = {})
     {
         address.apply_to(options.receiver.source);
         return async_open(on, std::move(address.name), std::move(serve), std::move(options),
+                          std::forward<Token>(token));
+    }
+    template <class Address, class Serve, detail::token_in_place_of<responder_options> Token>
+    static auto async_open(session const& on, Address&& address, Serve serve, Token&& token)
+    {
+        return async_open(on, std::forward<Address>(address), std::move(serve), responder_options{},
                           std::forward<Token>(token));
     }
     template <class Serve>
@@ -131,14 +142,19 @@ public:
     /// Graceful shutdown: takes no more requests, and completes when those in progress are settled,
     /// which happens after their replies are sent. See receiver::async_stop().
     template <detail::token Token = default_token>
-    auto async_stop(milliseconds timeout, Token&& token = {}) const
+    auto async_stop(any_duration timeout = default_timeout, Token&& token = {}) const
     {
         return detail::initiate<>(get_executor(), std::forward<Token>(token),
                                   [self = *this, timeout](detail::reply_ptr<> r) {
                                       self.start_stop(timeout, std::move(r));
                                   });
     }
-    void stop(milliseconds timeout = default_timeout) const;
+    template <detail::token Token>
+    auto async_stop(Token&& token) const
+    {
+        return async_stop(default_timeout, std::forward<Token>(token));
+    }
+    void stop(any_duration timeout = default_timeout) const;
     /// The same with the default timeout.
     template <detail::token Token = default_token>
     auto async_close(Token&& token = {}) const

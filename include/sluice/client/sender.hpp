@@ -153,6 +153,17 @@ public:
     {
         return initiate_send(encode(text), std::move(options), true, std::forward<Token>(token));
     }
+    /// With the default options. @param m a message, an encoded_message or a string
+    template <class Message = message, detail::token Token>
+    auto async_try_send(Message&& m, Token&& token) const
+    {
+        return async_try_send(std::forward<Message>(m), send_options{}, std::forward<Token>(token));
+    }
+    template <class Message = message>
+    auto async_try_send(Message&& m) const
+    {
+        return async_try_send(std::forward<Message>(m), send_options{});
+    }
     /// Blocking. @throws boost::system::system_error with error::no_credit, or as send().
     outcome try_send(encoded_message m, send_options options = {}) const;
     outcome try_send(message&& m, send_options options = {}) const;
@@ -194,7 +205,7 @@ public:
     /// sender_options::outstanding_max and outstanding_bytes_max. It reserves nothing. Errors:
     /// error::timed_out, error::operation_aborted, the link's end.
     template <detail::token Token = default_token>
-    auto async_wait_for_room(milliseconds timeout, Token&& token = {}) const
+    auto async_wait_for_room(any_duration timeout, Token&& token = {}) const
     {
         return detail::initiate<>(get_executor(), std::forward<Token>(token),
                                   [self = *this, timeout](auto r) {
@@ -206,7 +217,7 @@ public:
     {
         return async_wait_for_room(no_timeout, std::forward<Token>(token));
     }
-    void wait_for_room(milliseconds timeout = no_timeout) const;
+    void wait_for_room(any_duration timeout = no_timeout) const;
 
     /// Begins a message that is written in parts. Its frames go out as the parts come, while there
     /// is credit.

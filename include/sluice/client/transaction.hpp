@@ -50,6 +50,11 @@ public:
     void accept(delivery const& d) const;
     void release(delivery const& d) const;
     void reject(delivery const& d, amqp_error why = {}) const;
+    template <detail::string_like Text>
+    void reject(delivery const& d, Text const& why) const
+    {
+        reject(d, detail::described_as(why));
+    }
     void modify(delivery const& d, modification how = {}) const;
 
     /// Completes when the peer has committed. It first waits for the outcomes of the transaction's

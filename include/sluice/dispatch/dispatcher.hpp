@@ -33,7 +33,7 @@ public:
     /// @throws boost::system::system_error with error::timed_out, error::closed_locally,
     ///     error::invalid_state (it has a listener, or is not registered), the link's or session's
     ///     end
-    client::delivery receive(milliseconds timeout = client::no_timeout) const;
+    client::delivery receive(any_duration timeout = client::no_timeout) const;
     /// The next message if one is here and the dispatcher runs, else an invalid delivery.
     /// @throws as receive()
     client::delivery receive_now() const;
@@ -85,14 +85,14 @@ public:
     void stop();
     /// The same, and then waits until a running listener has returned, unless that calls it.
     /// @throws error::timed_out
-    void stop(milliseconds timeout);
+    void stop(any_duration timeout);
     bool running() const;
     /// Stops for good, and returns all unacknowledged messages in order. The receivers stay
     /// attached, without credit. During an outage, it waits for the reconnect only if the peer
     /// keeps links (see reconnect_options::keep_links). Calling it again is harmless.
     /// @throws error::timed_out, or the session's error if that ends before the messages are back
     void close();
-    void close(milliseconds timeout);
+    void close(any_duration timeout);
     bool closed() const;
 
     /// From now on the dispatcher handles the credit and the messages of `from`. With
@@ -127,17 +127,17 @@ public:
     /// consumers without a listener need no waiting for. Before the first start() it does nothing.
     /// @throws error::timed_out; error::invalid_state in a listener; the session's end
     void barrier();
-    void barrier(milliseconds timeout);
+    void barrier(any_duration timeout);
 
     /// Delivers again, in order, what was delivered and not acknowledged (in a transacted_session:
     /// in this transaction, which is rolled back). With redelivery::by_peer, it returns those
     /// messages and the prefetch to the peer, in order of arrival over all consumers.
     /// @throws error::timed_out, the session's end
     void rollback();
-    void rollback(milliseconds timeout);
+    void rollback(any_duration timeout);
     /// The same, for dispatchers without a transaction. @throws error::invalid_state with one
     void recover();
-    void recover(milliseconds timeout);
+    void recover(any_duration timeout);
     /// Accepts what was delivered so far, the message that a listener has in hand included.
     /// @throws error::invalid_state unless acknowledge::by_user
     void acknowledge();

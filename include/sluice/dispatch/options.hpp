@@ -12,6 +12,7 @@
 
 namespace sluice::dispatch {
 
+using client::any_duration;
 using client::milliseconds;
 
 /// Who answers the messages that were delivered.

@@ -41,10 +41,10 @@ public:
     ///     was held went back as by rollback(), and the next transaction is declared;
     ///     error::timed_out if it has not begun in time, or has ended the session
     void commit();
-    void commit(milliseconds timeout);
+    void commit(any_duration timeout);
     /// As dispatcher::rollback(); then declares the next transaction.
     void rollback();
-    void rollback(milliseconds timeout);
+    void rollback(any_duration timeout);
 
 private:
     dispatcher dispatcher_;

@@ -1,6 +1,7 @@
 // An in-memory message node: queues that anyone's AMQP 1.0 client can send to and receive from.
 #pragma once
 
+#include <sluice/client/any_duration.hpp>
 #include <sluice/codec/message.hpp>
 #include <sluice/export.hpp>
 #include <sluice/node/options.hpp>
@@ -86,7 +87,7 @@ public:
     ///     error::operation_aborted after stop()
     result<queue_info> wait_for(std::string const& name,
                                 std::function<bool(queue_info const&)> const& reached,
-                                milliseconds timeout = milliseconds{10'000}) const;
+                                client::any_duration timeout = milliseconds{10'000}) const;
 
     /// Creates a topic. `options` apply to each of its subscriptions. @returns as declare()
     std::error_code declare_topic(std::string const& name, queue_options options);

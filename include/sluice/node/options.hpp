@@ -2,6 +2,7 @@
 // each.
 #pragma once
 
+#include <sluice/client/optional_options.hpp>
 #include <sluice/codec/detail/formatter.hpp>
 #include <sluice/engine/options.hpp>
 #include <sluice/export.hpp>
@@ -68,7 +69,8 @@ struct node_options {
     /// thread of its own, one call at a time.
     std::function<bool(std::string_view user, std::string_view password)> check_password{};
 
-    std::optional<net::tls_server_options> tls{};  ///< for addresses that are listened on with TLS
+    /// For addresses that are listened on with TLS. `{}` sets it too.
+    client::optional_options<net::tls_server_options> tls = std::nullopt;
     /// Whose web pages may connect over WebSocket besides the node's own: "https://example.org", or
     /// "*".
     std::vector<std::string> websocket_origins{};

@@ -52,6 +52,11 @@ public:
         return client::detail::spawn(on.get_executor(), open_task(on, options),
                                      std::forward<Token>(token));
     }
+    template <client::detail::token_in_place_of<management_options> Token>
+    static auto async_open(client::connection const& on, Token&& token)
+    {
+        return async_open(on, management_options{}, std::forward<Token>(token));
+    }
 
     /// Creates the queue, unless it exists with the same settings.
     queue_info declare_queue(queue q) const { return run({verb::declare, std::move(q)}); }
@@ -129,16 +134,21 @@ public:
     /// Replaces the connection's OAuth 2.0 token; token_renewal does this on a schedule. The broker
     /// checks the token after it has replied, and closes the connection if it is invalid.
     /// @param timeout 0: management_options::timeout
-    void set_token(std::string text, std::chrono::milliseconds timeout = {}) const
+    void set_token(std::string text, client::any_duration timeout = {}) const
     {
         run({verb::set_token, std::move(text), timeout});
     }
     template <class Token = client::default_token>
-    auto async_set_token(std::string text, std::chrono::milliseconds timeout,
+    auto async_set_token(std::string text, client::any_duration timeout = {},
                          Token&& token = {}) const
     {
         return start(change_task, {verb::set_token, std::move(text), timeout},
                      std::forward<Token>(token));
+    }
+    template <client::detail::token Token>
+    auto async_set_token(std::string text, Token&& token) const
+    {
+        return async_set_token(std::move(text), client::any_duration{}, std::forward<Token>(token));
     }
 
     client::executor get_executor() const;

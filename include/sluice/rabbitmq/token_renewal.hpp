@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/client/connection.hpp>
+#include <sluice/client/detail/handler.hpp>
 #include <sluice/export.hpp>
 
 namespace sluice::rabbitmq {
@@ -22,10 +23,11 @@ public:
     /// Does not block.
     /// @param fetch runs on the container's threads, one call at a time. It may block, except in
     ///     direct mode, and may throw. A call in progress can outlast this object,
-    ///     but closing the connection waits for it.
+    ///     but closing the connection waits for it. It may be move-only.
     /// @throws boost::system::system_error with error::precondition_failed if the peer is not
     ///     RabbitMQ 4, or error::invalid_argument if `fetch` is empty
-    token_renewal(client::connection const& connection, std::function<access_token()> fetch);
+    token_renewal(client::connection const& connection,
+                  client::detail::unique_handler<access_token()> fetch);
 
     /// How many tokens the broker has received. It closes the connection if one is invalid.
     std::uint64_t renewals() const noexcept;

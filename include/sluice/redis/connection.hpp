@@ -64,6 +64,11 @@ auto async_connect(client::container& container, std::string url, options o, Tok
             connection::start(core, url, std::move(o), std::move(r));
         });
 }
+template <client::detail::token_in_place_of<options> Token>
+auto async_connect(client::container& container, std::string url, Token&& token)
+{
+    return redis::async_connect(container, std::move(url), options{}, std::forward<Token>(token));
+}
 
 /// Blocking. A stop request has the effect of cancelling async_connect().
 template <client::detail::stop_token Stop>

@@ -63,7 +63,7 @@ struct received_frame {
 class SLUICE_EXPORT fake_peer {
 public:
     explicit fake_peer(memory_network const& on,
-                       std::chrono::milliseconds patience = std::chrono::seconds{10});
+                       client::any_duration patience = std::chrono::seconds{10});
     ~fake_peer();
     fake_peer(fake_peer const&) = delete;
     fake_peer& operator=(fake_peer const&) = delete;

@@ -25,7 +25,7 @@ void connection::set_credentials(std::string user, std::string password) const
                                           "connection_options::sasl is none"};
     core_->credentials().set_credentials(std::move(user), std::move(password));
 }
-step_registration connection::on_reconnect(std::function<void(reconnect_step)> step) const
+step_registration connection::on_reconnect(detail::unique_handler<void(reconnect_step)> step) const
 {
     if (!step)
         detail::require_none("on_reconnect needs a function");

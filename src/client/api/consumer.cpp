@@ -166,7 +166,7 @@ void consumer::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
 {
     core_->start_stop(timeout, std::move(r));
 }
-void consumer::stop(milliseconds timeout) const
+void consumer::stop(any_duration timeout) const
 {
     detail::wait_for<>([&](detail::reply_ptr<> r) { start_stop(timeout, std::move(r)); });
 }

@@ -137,12 +137,12 @@ void receiver::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
     };
     close_link(*core_, timeout, close_kind::stop, std::move(end), std::move(r));
 }
-void receiver::stop(milliseconds timeout) const
+void receiver::stop(any_duration timeout) const
 {
     detail::wait_for<>([&](detail::reply_ptr<> r) { start_stop(timeout, std::move(r)); });
 }
 
-std::vector<delivery> receiver::receive_batch(std::size_t count_max, milliseconds timeout) const
+std::vector<delivery> receiver::receive_batch(std::size_t count_max, any_duration timeout) const
 {
     return detail::wait_for<std::vector<delivery>>(
         [&](auto r) { start_batch(count_max, timeout, std::move(r)); });
@@ -172,13 +172,13 @@ void receiver::start_batch(std::size_t count_max, milliseconds timeout,
                          count_max);
 }
 
-delivery receiver::receive(milliseconds timeout) const
+delivery receiver::receive(any_duration timeout) const
 {
     return detail::wait_for<delivery>(
         [&](detail::reply_ptr<delivery> r) { start_receive(timeout, std::move(r)); });
 }
 
-delivery receiver::receive_unless_empty(milliseconds timeout) const
+delivery receiver::receive_unless_empty(any_duration timeout) const
 {
     return detail::wait_for<delivery>(
         [&](detail::reply_ptr<delivery> r) { start_unless_empty(timeout, std::move(r)); });

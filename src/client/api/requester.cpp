@@ -14,6 +14,18 @@
 
 namespace sluice::client {
 
+requester requester::open(session const& on, std::string address, requester_options options)
+{
+    return detail::wait_for<requester>([&](detail::reply_ptr<requester> r) {
+        start_open(on, std::move(address), std::move(options), std::move(r));
+    });
+}
+message requester::request(message m, any_duration timeout) const
+{
+    return detail::wait_for<message>([&](detail::reply_ptr<message> r) {
+        start_request(std::move(m), timeout, std::move(r));
+    });
+}
 void requester::start_request(message m, milliseconds timeout, detail::reply_ptr<message> r) const
 {
     core_->start(std::move(m), timeout, std::move(r));

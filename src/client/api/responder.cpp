@@ -245,7 +245,7 @@ void responder::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
     core_->from.start_stop(timeout, std::move(r));
 }
 
-void responder::stop(milliseconds timeout) const
+void responder::stop(any_duration timeout) const
 {
     detail::wait_for<>([&](detail::reply_ptr<> r) { start_stop(timeout, std::move(r)); });
 }

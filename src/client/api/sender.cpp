@@ -223,7 +223,7 @@ outcome sender::try_send(std::string_view text, send_options options) const
     return send_and_wait(encode(text), options, true);
 }
 
-void sender::wait_for_room(milliseconds timeout) const
+void sender::wait_for_room(any_duration timeout) const
 {
     detail::wait_for<>([&](detail::reply_ptr<> r) { start_wait_for_room(timeout, std::move(r)); });
 }

@@ -1,6 +1,8 @@
 // How the library holds a user's handler, which may be move-only. Not public.
 #pragma once
 
+#include <sluice/client/detail/awaitable.hpp>
+
 #include <cstddef>
 #include <functional>
 #include <type_traits>
@@ -32,6 +34,12 @@ public:
                  && std::is_invocable_r_v<Result, Callable&, Args...>)
     unique_handler(F&& f)  // NOLINT(google-explicit-constructor): as in std::function
     {
+        using returned = std::remove_cvref_t<std::invoke_result_t<Callable&, Args...>>;
+        constexpr bool is_never_awaited =
+            std::is_void_v<Result> && is_instance_of<returned, boost::asio::awaitable>;
+        static_assert(!is_never_awaited,
+                      "this handler cannot be a coroutine: use connection::consume(), or call "
+                      "asio::co_spawn() in a plain handler");
         if constexpr (is_instance_of<Callable, std::move_only_function>) {
             if (!f)
                 return;

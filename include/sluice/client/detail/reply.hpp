@@ -27,6 +27,7 @@
 #include <cstdint>
 #include <optional>
 #include <stop_token>
+#include <string_view>
 #include <tuple>
 #include <utility>
 
@@ -65,10 +66,19 @@ namespace detail {
 /// Tells a completion token from the optional argument before it.
 template <class T, class Plain = std::remove_cvref_t<T>>
 concept token =
-    !std::is_convertible_v<Plain, milliseconds> && !std::is_same_v<Plain, amqp_error>
+    !std::is_convertible_v<Plain, any_duration> && !std::is_same_v<Plain, amqp_error>
     && !std::is_same_v<Plain, send_options> && !std::is_same_v<Plain, sender_options>
     && !std::is_same_v<Plain, receiver_options> && !std::is_same_v<Plain, session_options>
     && !std::is_same_v<Plain, connection_options>;
+
+/// The same before an argument of any other type. An overload with such a token gives it no
+/// default, so that `{}` selects the overload that has the argument.
+template <class T, class Argument>
+concept token_in_place_of = token<T> && !std::is_convertible_v<T, Argument>;
+
+/// A string. A parameter of this kind takes no braces, so those still select another overload.
+template <class T>
+concept string_like = std::is_convertible_v<T const&, std::string_view>;
 
 /// A token that turns an error into an exception, which can carry the cause.
 template <class Token>

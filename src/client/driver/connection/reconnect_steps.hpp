@@ -6,6 +6,7 @@
 #include "client/state/io_names.hpp"
 #include "io/deadline_queue.hpp"
 
+#include <sluice/client/detail/handler.hpp>
 #include <sluice/client/reconnect.hpp>
 
 #include <deque>
@@ -16,7 +17,7 @@ namespace sluice::client::detail {
 /// Runs the functions given to connection::on_reconnect(), one after the other.
 class reconnect_steps final : private timed {
 public:
-    using step = std::function<void(reconnect_step)>;
+    using step = unique_handler<void(reconnect_step)>;
 
     /// @param timeout for each step
     /// @param on_release called on the strand when links no longer have to wait
