@@ -59,7 +59,7 @@ void handle(client::delivery const& delivery)
     try {
         received = delivery.as<order>();
     } catch (boost::system::system_error const& e) {
-        delivery.reject({.description = e.what()});
+        delivery.reject(e.what());
         return;
     }
     std::println("order {} is done", received.id);
