@@ -125,7 +125,8 @@ void expect_exact_or_refused(Sent n)
             RC_ASSERT(e.code() == make_error_code(error::field_out_of_range));
         }
         RC_ASSERT(read.has_value() == std::in_range<Member>(n));
-        RC_ASSERT(!read || std::cmp_equal(*read, n));
+        if (read)
+            RC_ASSERT(std::cmp_equal(*read, n));
     }
 }
 
