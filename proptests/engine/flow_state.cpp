@@ -67,14 +67,19 @@ TEST(FlowState, IsExactIfCreditAndAMessageComeBeforeADrainIsAnswered)
         options.sessions = options.links_each_way = 1;
         world it{options};
         it.open();
+        // If the stream pauses after the session's flow, a transfer has the next turn.
         run_scene(it, {{grant, receives},
                        {credit, receives},
                        {exchange},
+                       {stream, sends},
+                       {flow_session, sends},
+                       {write_all, sends},
                        {drain, receives},
                        {write_all, receives},
                        {deliver_all, sends},
                        {credit, receives},
                        {write_all, receives},
+                       {body_ready, sends},
                        {send, sends},
                        {deliver_all, sends},
                        {write_all, sends}});
