@@ -48,6 +48,7 @@ int main(int argc, char** argv)
         {"cpp send", proton_cpp_send},
         {"cpp-many receive", [](socket_work const& w) { proton_cpp_serving{w}.run(); }},
         {"cpp-many send", proton_cpp_send_on_many},
+        {"cpp-links send", [](socket_work const& w) { proton_cpp_sending_on_links{w}.run(); }},
         {"cpp-reconnect send", [](socket_work const& w) { proton_cpp_reconnecting{w}.run(); }},
 #endif
     };

@@ -162,6 +162,12 @@ def transactions(sends: int) -> Case:
     return Case(f"Transactions of {sends} sends", options, (ours, opponents[0]), (programs(*opponents),))
 
 
+def busy_links(links: int) -> Case:
+    """Each link has one message in flight, so its accept can share a write only with those of other links."""
+    peers = CLIENT.tuned(in_flight=links), sending(PROTON_CPP, "cpp-links", PROTON_CPP_MANY)
+    return Case(f"{links:,} busy links", OBJECTS | {"links": links}, peers, (setting("credit", 10, 100),), count_min=20_000)
+
+
 def listener(at_once: int) -> Case:
     """More clients would overflow the backlog of Proton C++'s socket, and wait for TCP to try again."""
     direct = replace(LISTENER, name=DIRECT.name).tuned(direct=True)
@@ -195,6 +201,7 @@ BESIDE_CPP = (
     *map(transactions, (10, 100)),
     Case("26 connections", MANY_OBJECTS.options | {"connections": 26}, (CLIENT, PROTON_CPP_MANY), CPP_MANY, count_min=50_000),
     MANY_OBJECTS,
+    *map(busy_links, (100, 1000)),
     *map(listener, (1, 10)),
     *map(reconnects, (100, 1000)),
     bodies("100 KiB", 100 * KIB),

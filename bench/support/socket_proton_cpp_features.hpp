@@ -1,4 +1,4 @@
-// Proton C++ in the cases with many connections, passing connections and reconnects.
+// Proton C++ in the cases with many connections or links, passing connections and reconnects.
 // Each role runs until bench/run ends the process.
 #pragma once
 
@@ -80,6 +80,41 @@ inline void proton_cpp_send_on_many(socket_work const& w)
                               proton_cpp_options(w).handler(lanes.emplace_back(w, meter, begun)));
     container.run(static_cast<int>(w.threads));
 }
+
+/// Keeps one message in flight on each link of one session.
+class proton_cpp_sending_on_links final : public proton::messaging_handler {
+public:
+    explicit proton_cpp_sending_on_links(socket_work const& w) : work_{w}, meter_{w} {}
+
+    void run() { proton::container{*this}.run(); }
+
+private:
+    void on_container_start(proton::container& c) override
+    {
+        c.connect(proton_cpp_url(work_), proton_cpp_options(work_));
+    }
+    void on_connection_open(proton::connection& c) override
+    {
+        for (unsigned i = 0; i != work_.links; ++i) c.open_sender("bench");
+    }
+    void on_sender_open(proton::sender& s) override { send(s); }
+    void on_tracker_accept(proton::tracker& t) override
+    {
+        if (meter_.count())
+            meter_.report();
+        send(t.sender());
+    }
+    void send(proton::sender on)
+    {
+        if (sent_++ < work_.count)
+            on.send(message_);
+    }
+
+    socket_work const& work_;
+    socket_meter meter_;
+    proton::message message_{proton::binary(work_.size, 'x')};
+    std::uint64_t sent_ = 0;
+};
 
 /// Sends one message on each link, and cuts the connection when all have their outcome.
 class proton_cpp_reconnecting final : public proton::messaging_handler {

@@ -15,7 +15,7 @@ include(${PROJECT_SOURCE_DIR}/tests/compat/wire/tests.cmake)
 
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/*_test.cpp)
 sluice_add_program(sluice_schedules_tests NAME sluice_schedules_tests FOLDER tests SOURCES ${sources}
-    LIBRARIES sluice_client sluice_node sluice_scheduler GTest::gtest_main GTest::gmock)
+    LIBRARIES sluice_client sluice_dispatch sluice_node sluice_scheduler GTest::gtest_main GTest::gmock)
 sluice_unite(sluice_schedules_tests 0)
 sluice_compile_quickly(sluice_schedules_tests codec engine audit node)
 gtest_discover_tests(sluice_schedules_tests

@@ -81,15 +81,12 @@ bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
         d->link->end().place().announce_end();
     if (!mailbox_.push(std::in_place_type<delivery_ref>, std::move(d)))
         return false;
-    if (alone) {
-        // After its handler, a large body returns to the engine with the outcome. Now, it would
-        // need a wake-up of its own.
-        if ((size < connection_loan::large_message || !can_wait_for_batch(size))
-            && !(in_turn() && is_guest_))
-            run_here_or_wake(false);
-    } else if (!can_wait_for_batch(size) && !(in_turn() && is_guest_)) {
+    if (can_wait_for_batch(size) || (in_turn() && is_guest_))
+        return true;
+    if (alone)
+        run_here_or_wake(false);
+    else
         continue_outcomes(given);
-    }
     return true;
 }
 
@@ -210,6 +207,8 @@ void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool&
         queue.push(std::move(r));
     else if (queue.defer_in_group(std::move(r), followed))
         flush_after_turn(queue);
+    else
+        lend();
 }
 
 [[gnu::noinline]] void command_loop::flush_after_turn(completion_queue& queue)

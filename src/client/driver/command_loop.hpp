@@ -35,7 +35,7 @@ public:
     bool push(command c) noexcept;
     /// These two can wait for the end of a command_batch, and an outcome also for a caller_loop.
     void push_send(sender_core& link, send_call&& call, bool can_wait) noexcept;
-    /// @param alone no other outcome is likely to follow, so this thread tries to write it
+    /// @param alone its link has no other to follow, so this thread writes it unless it can wait
     bool push_outcome(delivery_ref d, bool alone = false) noexcept;
     void push_flow(flow_request& r) noexcept;
     /// Runs a guest turn on this thread, which saves a wake-up: the outcomes that wait,
