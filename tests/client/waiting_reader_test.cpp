@@ -6,8 +6,10 @@
 #include "support/certificates.hpp"
 #include "support/client_rig.hpp"
 #include "support/held_thread.hpp"
+#include "support/node_rig.hpp"
 #include "support/seed.hpp"
 
+#include <boost/asio/detached.hpp>
 #include <gtest/gtest.h>
 
 #include <functional>
@@ -92,11 +94,18 @@ TEST_P(WaitingReader, AnIdleHandlerThreadReadsTheNextMessage)
 
 /// Whether `call` ever completes while the I/O thread of `owner` is held. One try can fail, because
 /// a timer is due or no thread leads yet.
-bool completes_without_io_thread(client::container& owner, std::function<void()> const& call)
+/// @param prepare queues the last work that the I/O thread does before it is held
+bool completes_without_io_thread(
+    client::container& owner, std::function<void()> const& call,
+    std::function<void()> const& prepare = [] {})
 {
     auto completed = false;
     for (int i = 0; i < 20 && !completed; ++i) {
+        held_thread earlier{owner};
+        earlier.wait_until_held();
+        prepare();
         held_thread held{owner};
+        earlier.go_on();
         held.wait_until_held();
         auto done = in_background(call);
         completed = done.wait_for(500ms * (1 + i / 10)) == std::future_status::ready;
@@ -119,6 +128,54 @@ TEST_P(WaitingReader, AdaptivePrefetchRenewsCreditWithoutTheIoThread)
         for (int i = 0; i < 3; ++i) to.send("m").or_throw();
     }));
     connection.close();
+}
+
+/// The control link is open, and the timer is set.
+struct WaitingTransaction : testing::Test, node_rig {
+    WaitingTransaction() { session.begin_transaction().rollback(); }
+
+    client::sender to = session.open_sender("out");
+    std::uint64_t committed = 0;
+};
+
+TEST_F(WaitingTransaction, BlockingCallsNeedNoIoThread)
+{
+    EXPECT_TRUE(completes_without_io_thread(*container, [&] {
+        for (auto const commits : {true, false, true}) {
+            auto const in = session.begin_transaction();
+            to.send("m", in.posting()).or_throw();
+            commits ? in.commit() : in.rollback();
+        }
+        committed += 2;
+    }));
+    EXPECT_EQ(length("out"), committed);
+}
+
+TEST_F(WaitingTransaction, TheThreadThatReadsTheLastOutcomeWritesTheCommit)
+{
+    auto in = session.begin_transaction();
+    auto const send = [&] { to.async_send("m", in.posting(), boost::asio::detached); };
+    auto const commit = [&] {
+        in.commit();
+        ++committed;
+        in = session.begin_transaction();
+    };
+    EXPECT_TRUE(completes_without_io_thread(*container, commit, send));
+    EXPECT_EQ(length("out"), committed);
+}
+
+TEST_F(WaitingTransaction, ACommittedAcceptLeavesNoWorkForTheIoThread)
+{
+    auto const from = session.open_receiver("out");
+    EXPECT_TRUE(completes_without_io_thread(*container, [&] {
+        for (int i = 0; i != 2; ++i) {
+            to.send("m").or_throw();
+            auto const in = session.begin_transaction();
+            in.accept(from.receive());
+            in.commit();
+        }
+    }));
+    EXPECT_EQ(length("out"), 0u);
 }
 
 TEST_P(WaitingReader, AListenerThatHoldsMuchNeedsNoIoThreadBelowItsLimit)

@@ -15,6 +15,8 @@ public:
     virtual void run(connection_core& on) = 0;
     /// On any thread, once the connection has ended. It must not touch the strand's state.
     virtual void refuse() noexcept = 0;
+    /// See command_loop::post_follow_up().
+    virtual bool is_follow_up() const noexcept { return false; }
 
     static void* operator new(std::size_t size) { return recycle_allocate(size); }
     static void operator delete(void* p, std::size_t size) noexcept { recycle_free(p, size); }

@@ -25,6 +25,17 @@ struct calling_thread {
 };
 constinit thread_local calling_thread this_caller{};
 
+class follow_up final : public task {
+public:
+    explicit follow_up(std::function<void()> step) noexcept : step_{std::move(step)} {}
+    void run(connection_core&) override { step_(); }
+    void refuse() noexcept override {}
+    bool is_follow_up() const noexcept override { return true; }
+
+private:
+    std::function<void()> step_;
+};
+
 void refuse_command(command c) noexcept
 {
     if (auto* const work = std::get_if<std::unique_ptr<task>>(&c))
@@ -90,6 +101,16 @@ bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
     return true;
 }
 
+void command_loop::post_follow_up(std::function<void()> step)
+{
+    if (!mailbox_.push(std::make_unique<follow_up>(std::move(step))))
+        return;
+    if (in_turn() && is_guest_)
+        has_follow_up_ = true;  // If the guest leaves it, the end of its turn wakes the I/O thread.
+    else
+        wake();
+}
+
 void command_loop::push_flow(flow_request& r) noexcept
 {
     if (mailbox_.is_closed())
@@ -140,8 +161,9 @@ void command_loop::hand_over_batch() noexcept
     if (!has_queued_work())
         return true;
     auto const is_for_guest = [&](command const& c) {
+        auto const* const work = std::get_if<std::unique_ptr<task>>(&c);
         return std::holds_alternative<delivery_ref>(c)
-               || (with_sends && std::holds_alternative<send_command>(c));
+               || (with_sends && (!work || (*work)->is_follow_up()));
     };
     auto taken = mailbox_.take_all();
     // A flow that was requested before a command precedes it.

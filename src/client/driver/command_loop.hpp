@@ -15,7 +15,9 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include <functional>
 #include <optional>
+#include <utility>
 
 namespace sluice::client::detail {
 
@@ -43,8 +45,8 @@ public:
     /// it. Other commands and events, timers, errors and a full socket stay with the I/O thread, so
     /// a guest runs no code of the application's.
     /// @param step returns false if it has done nothing, and has to be pushed
-    /// @param with_sends also runs the sends that wait. Their failure can run code of the library
-    ///     that takes locks, so the caller must hold none.
+    /// @param with_sends also runs the sends and follow-ups that wait. Their failure can run code
+    ///     of the library that takes locks, so the caller must hold none.
     /// @returns whether it was done
     template <class Step>
     bool try_here(Step step, bool with_sends = false) noexcept
@@ -117,6 +119,9 @@ public:
     {
         return submit(std::move(f), [](connection_core& on, F run) { run(on); }, [](F const&) {});
     }
+    /// As post(), for the step of a transaction that an outcome has made due. A guest that has read
+    /// the outcome runs it, so it must do only what a guest may.
+    void post_follow_up(std::function<void()> step);
     /// Keeps `held` until the strand has finished with the commands and flows that refer to it.
     void release_later(std::shared_ptr<void> held) noexcept;
 
@@ -195,6 +200,12 @@ protected:
     virtual void lend_input(bool lends) = 0;
 
     void note_read() noexcept { loan_.on_read(); }
+    /// For a guest that has read. It holds no lock, because an outcome can run the same code.
+    void run_follow_ups() noexcept
+    {
+        if (std::exchange(has_follow_up_, false) && !has_put_back_event()) [[unlikely]]
+            run_guest_commands(true);
+    }
     bool needs_flush() const noexcept { return !flushing_.empty() || !dirty_.empty(); }
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
     /// read run before the turn, so that their responses are written without another wake-up.
@@ -262,6 +273,7 @@ private:
     [[maybe_unused]] cache_gap after_constants_;
     std::size_t sends_in_turn_ = 0;
     bool is_guest_ = false;
+    bool has_follow_up_ = false;  // a guest has posted one since the last run_follow_ups()
     std::optional<boost::asio::steady_timer> loan_timer_;  // I/O thread
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;

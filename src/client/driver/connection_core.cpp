@@ -393,6 +393,7 @@ net::input_reader::read_result connection_core::try_read() noexcept
     auto got = net::input_reader::read_result::refused;
     try_here([&] {
         got = pump_->read_as_guest(now());
+        run_follow_ups();
         return true;
     });
     return got;

@@ -119,12 +119,13 @@ void sender_core::start_send(prepared_message&& m, leading_header header,
 }
 
 void sender_core::start_command(encoded_message m, reply_ptr<outcome> r,
-                                std::unique_ptr<control_call> control, milliseconds timeout)
+                                std::unique_ptr<control_call> control, milliseconds timeout,
+                                send_caller caller)
 {
     send_call call{.reply = std::move(r), .payload = std::move(m.octets)};
     call.make_extras().control = std::move(control);
     call.extras->timeout = timeout;
-    start(std::move(call));
+    start(std::move(call), caller);
 }
 
 body_stream sender_core::start_stream(send_options const& options, std::size_t buffer_max)
@@ -156,13 +157,13 @@ void sender_core::connect_extras(send_call& call)
 /// to share the write: it is about to block, or sends have been coming one at a time.
 bool sender_core::try_send_here(send_call& call, bool blocks) noexcept
 {
-    if (!blocks && (!call.reply || call.control() || outstanding() > 1))
+    if (!blocks && (!call.reply || call.control() || call.posts() || outstanding() > 1))
         return false;
     return core().try_here([&] {
         auto const at_once =
             phase() == detail::phase::open && !is_paused() && engine()->queued() == 0
             && engine()->credit() > 0 && engine()->session().remote_incoming_window() > 0
-            && !(call.extras && call.extras->posts) && (blocks || core().lone().take());
+            && (blocks || core().lone().take());
         if (at_once)
             queue(std::move(call));
         return at_once;

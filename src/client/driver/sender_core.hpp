@@ -43,7 +43,8 @@ public:
     void start_send_for(send_caller caller, send_call&& call);
     /// Sends to a coordinator; the timeout (0 for the link's) runs even without credit.
     void start_command(encoded_message m, reply_ptr<outcome> r,
-                       std::unique_ptr<control_call> control, milliseconds timeout);
+                       std::unique_ptr<control_call> control, milliseconds timeout,
+                       send_caller caller);
     body_stream start_stream(send_options const& options, std::size_t buffer_max);
     using link_core::abandon;
     using link_core::start_close;

@@ -197,12 +197,16 @@ void transaction_core::send(control_message what)
     auto cancelling = cancelling_;
     auto const is_given_up = what == control_message::rollback && !beginning_;
     auto const timeout = beginning_ ? next_begin_timeout() : milliseconds{0};
+    // In a turn, an answer has led here, and the caller is another thread or waits already.
+    auto const caller = io::turn_loop::in_any_turn() ? send_caller::other
+                        : beginning_                 ? caller_of(beginning_.get())
+                                                     : caller_of(discharging_.get());
     lock.unlock();
     if (is_given_up && is_open())
         posts_->request_discharge(false);
     discharges_->send(encode_control(what, id_),
                       continue_with<outcome>(std::move(done), std::move(cancelling)), *this,
-                      is_open() ? control_message::none : what, timeout);
+                      is_open() ? control_message::none : what, timeout, caller);
 }
 
 /// The requests of one begin share the link's timeout. Call with the lock held.

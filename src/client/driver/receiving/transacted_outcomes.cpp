@@ -109,7 +109,7 @@ void transacted_outcomes::join(std::shared_ptr<transaction_posts> const& transac
     });
     transaction->when_over([this, weak = link_.weak_from_this(), over = transaction.get()] {
         if (auto const link = weak.lock())
-            link->core().post([this, link, over](connection_core&) { on_over(over); });
+            link->core().post_follow_up([this, link, over] { on_over(over); });
     });
 }
 

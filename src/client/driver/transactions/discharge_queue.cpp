@@ -55,10 +55,10 @@ private:
 };
 
 void discharge_queue::send(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
-                           control_message discharges, milliseconds timeout)
+                           control_message discharges, milliseconds timeout, send_caller caller)
 {
     auto control = std::make_unique<entry>(shared_from_this(), of, discharges);
-    link_.start_command(std::move(m), std::move(r), std::move(control), timeout);
+    link_.start_command(std::move(m), std::move(r), std::move(control), timeout, caller);
 }
 
 /// `f` may end any send, and the last one may own this queue.
@@ -105,7 +105,7 @@ bool discharge_queue::hold(entry& discharge)
     if (!discharge.commits())
         all_.withdraw_sends(posts);
     auto const resume = [self = shared_from_this(), link = link_.shared_from_this()] {
-        link->core().post([self, link](connection_core&) { self->review(); });
+        link->core().post_follow_up([self, link] { self->review(); });
     };
     if (!discharge.commits() || !posts.when_none(resume))
         return !try_release(posts, step);

@@ -24,8 +24,9 @@ public:
     /// @param r keeps `of` alive
     /// @param discharges none for a message that need not wait
     /// @param timeout 0 for the link's
+    /// @param caller of the begin, commit or rollback that `r` continues
     void send(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
-              control_message discharges, milliseconds timeout);
+              control_message discharges, milliseconds timeout, send_caller caller);
     /// Whether the engine has the discharge of `of`.
     bool has_released(transaction_posts const& of);
     /// Fails the commit of `doomed` if the engine has it, but has not written it.
