@@ -3,18 +3,22 @@
 
 #include "net/plain_stream.hpp"
 #include "net/reset.hpp"
+#include "net/spare_buffer.hpp"
 
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/beast/core/role.hpp>
 #include <boost/beast/core/stream_traits.hpp>
 
+#include <algorithm>
 #include <array>
+#include <utility>
 #include <vector>
 
 namespace sluice::net {
 
-/// Tries, waits if it has to, tries again. One read and one write at a time.
+/// Tries, waits if it has to, tries again. One read and one write at a time. A write copies what
+/// the stream does not take at once, and completes when all of it is written.
 class stream_socket {
 public:
     using executor_type = boost::asio::any_io_executor;
@@ -48,6 +52,16 @@ public:
         if (finished)
             post(std::move(finished));
     }
+    /// Calls `begin`. A write that it starts completes at once, and leaves with the next one.
+    template <class Begin>
+    void gather(Begin begin)
+    {
+        struct flag_guard {
+            bool& flag;
+            ~flag_guard() { flag = false; }
+        } const guard{gathers_ = true};
+        begin();
+    }
     bool is_running_here() const noexcept { return finished_ != nullptr; }
     /// The reset that a write has met. That write succeeds, because Beast reads nothing after a
     /// failed one.
@@ -62,7 +76,7 @@ public:
     template <class Buffers, class Token>
     auto async_write_some(Buffers const& from, Token&& token)
     {
-        return start(readiness::write, output{first_two<boost::asio::const_buffer>(from), {}},
+        return start(readiness::write, output{first_two<boost::asio::const_buffer>(from)},
                      std::forward<Token>(token));
     }
 
@@ -70,7 +84,7 @@ private:
     /// A frame's header and its payload.
     struct output {
         std::array<boost::asio::const_buffer, 2> parts;
-        std::vector<char> joined;
+        bool is_taken = false;  // The parts are written or copied.
     };
 
     template <class Buffer, class Buffers>
@@ -91,25 +105,52 @@ private:
     }
     std::size_t transfer(output& from, error_code& ec)
     {
-        auto const size = hidden_reset_ ? 0 : write(from, ec);
-        if (is_reset(ec))
+        if (!hidden_reset_ && !write(from, ec)) {
+            if (!is_reset(ec))
+                return 0;
             hidden_reset_ = ec;
-        return hidden_reset_ ? boost::asio::buffer_size(from.parts) : size;
+        }
+        return boost::asio::buffer_size(from.parts);
     }
     /// The header costs no system call, packet or TLS record of its own.
-    std::size_t write(output& from, error_code& ec)
+    /// @returns false if bytes are left
+    bool write(output& from, error_code& ec)
     {
-        if (from.parts[1].size() == 0)
-            return stream_->write_some(from.parts[0], ec);
-        if (plain_)
-            return plain_->gather_write(from.parts, ec);
-        from.joined.reserve(boost::asio::buffer_size(from.parts));
-        for (auto const& part : from.parts) {
-            auto const* const data = static_cast<char const*>(part.data());
-            from.joined.insert(from.joined.end(), data, data + part.size());
+        if (!std::exchange(from.is_taken, true)) {
+            auto const is_direct = plain_ && !gathers_;
+            keep(from, is_direct ? write_behind_kept(from, ec) : 0);
         }
-        from.parts = {boost::asio::buffer(from.joined), {}};
-        return stream_->write_some(from.parts[0], ec);
+        if (gathers_)
+            return true;
+        for (std::size_t size = 1; size > 0 && !ec && sent_ < kept_.size(); sent_ += size)
+            size = stream_->write_some(boost::asio::buffer(kept_) + sent_, ec);
+        if (sent_ < kept_.size())
+            return false;
+        sent_ = 0;
+        kept_.clear();
+        keep_spare(buffer_use::output, kept_);
+        return true;
+    }
+    /// @returns how many bytes of `from` the socket has taken
+    std::size_t write_behind_kept(output const& from, error_code& ec)
+    {
+        std::array<boost::asio::const_buffer, 3> const all{boost::asio::buffer(kept_) + sent_,
+                                                           from.parts[0], from.parts[1]};
+        auto const size = plain_->gather_write(all, ec);
+        auto const of_kept = std::min(size, all[0].size());
+        sent_ += of_kept;
+        return size - of_kept;
+    }
+    void keep(output const& from, std::size_t skipped)
+    {
+        for (auto const& part : from.parts) {
+            auto const rest = part + skipped;
+            skipped -= part.size() - rest.size();
+            if (rest.size() > 0 && kept_.capacity() == 0)
+                kept_ = take_spare(buffer_use::output);
+            auto const* const data = static_cast<char const*>(rest.data());
+            kept_.insert(kept_.end(), data, data + rest.size());
+        }
     }
     static bool is_empty(boost::asio::mutable_buffer into) noexcept { return into.size() == 0; }
     static bool is_empty(output const& from) noexcept { return from.parts[0].size() == 0; }
@@ -184,6 +225,9 @@ private:
     executor_type executor_;
     error_code hidden_reset_;
     std::shared_ptr<operation>* finished_ = nullptr;  // during run_here()
+    std::vector<char> kept_;  // output that was gathered, or that the stream did not take at once
+    std::size_t sent_ = 0;    // of kept_
+    bool gathers_ = false;
 };
 
 inline void beast_close_socket(stream_socket& s) { s.stream().close(); }

@@ -2,6 +2,7 @@
 #include "net/websocket_core.hpp"
 
 #include "net/core_stream.hpp"
+#include "net/spare_buffer.hpp"
 
 #include <sluice/codec/printable.hpp>
 
@@ -14,10 +15,10 @@ namespace {
 namespace asio = boost::asio;
 namespace websocket = boost::beast::websocket;
 
-constexpr std::size_t idle_read = 4096;  // held while nothing comes
 constexpr std::size_t busy_read = std::size_t{64} * 1024;
 /// Of what we send. With its header, it is the most that Asio passes to one write.
 constexpr std::size_t message_max = std::size_t{64} * 1024 - 8;
+constexpr unsigned messages_per_write = 4;
 /// Of the input that is kept after a reset. It exceeds a socket's usual buffer.
 constexpr std::size_t rest_max = std::size_t{32} << 20;
 
@@ -42,8 +43,7 @@ error_code make(fault f) noexcept
 
 }  // namespace
 
-websocket_core::websocket_core(std::unique_ptr<byte_stream> inner)
-    : ws_{std::move(inner)}, next_read_{idle_read}
+websocket_core::websocket_core(std::unique_ptr<byte_stream> inner) : ws_{std::move(inner)}
 {
     ws_.binary(true);
     ws_.auto_fragment(false);
@@ -51,9 +51,14 @@ websocket_core::websocket_core(std::unique_ptr<byte_stream> inner)
     ws_.read_message_max(0);  // none is held whole
 }
 
+std::span<char> websocket_core::input() noexcept
+{
+    return large_input_.empty() ? std::span<char>{small_input_} : large_input_;
+}
+
 std::size_t websocket_core::take_input(asio::mutable_buffer into) noexcept
 {
-    auto const n = asio::buffer_copy(into, asio::buffer(input_.get() + taken_, filled_ - taken_));
+    auto const n = asio::buffer_copy(into, asio::buffer(input().data() + taken_, filled_ - taken_));
     taken_ += n;
     return n;
 }
@@ -121,21 +126,34 @@ std::size_t websocket_core::write_some(asio::const_buffer from, error_code& ec)
     if (ec || from.size() == 0)
         return 0;
     std::string_view left{static_cast<char const*>(from.data()), from.size()};
-    while (!left.empty() && !writing_ && !write_end_) {
+    for (unsigned count = 1; !left.empty() && !writing_ && !write_end_; ++count) {
         auto const message = left.substr(0, next_message_size(left));
-        ws_.next_layer().run_here([&] { start_write(message); });
         left.remove_prefix(message.size());
+        auto const is_followed = !left.empty() && count % messages_per_write != 0;
+        ws_.next_layer().run_here(
+            [&] { start_write(count == 1 ? copy_of(message) : message, is_followed); });
     }
     return from.size() - left.size();
 }
 
-void websocket_core::start_write(std::string_view message)
+/// Beast holds a message back while a read answers a control frame, so the first of a call is
+/// copied. Once that one is written, no read runs before the call returns.
+std::string_view websocket_core::copy_of(std::string_view message)
 {
+    output_ = take_spare(buffer_use::message);
     output_.assign(message.begin(), message.end());
+    return {output_.data(), output_.size()};
+}
+
+void websocket_core::start_write(std::string_view message, bool is_followed)
+{
     writing_ = true;
-    ws_.async_write(
-        asio::buffer(output_),
-        [self = shared_from_this()](error_code code, std::size_t) { self->on_written(code); });
+    auto const write = [&] {
+        ws_.async_write(
+            asio::buffer(message),
+            [self = shared_from_this()](error_code code, std::size_t) { self->on_written(code); });
+    };
+    is_followed ? ws_.next_layer().gather(write) : write();
 }
 
 /// After a reset, the write ends only when the remaining input is in the buffer. The owner then
@@ -149,7 +167,7 @@ void websocket_core::on_written(error_code ec)
         ec = reset;
     }
     writing_ = false;
-    output_ = std::vector<char>{};  // an idle connection holds no buffer
+    keep_spare(buffer_use::message, output_);
     // Beast aborts writes once a read has met the end. As after a reset, input may be left.
     if (ec && !write_end_)
         write_end_ = ec == asio::error::operation_aborted ? asio::error::broken_pipe : ec;
@@ -162,13 +180,17 @@ void websocket_core::on_written(error_code ec)
 void websocket_core::make_room()
 {
     auto const kept = filled_ - taken_;
-    if (kept > 0 ? filled_ == input_size_ : input_size_ != next_read_) {
-        auto made = std::make_unique_for_overwrite<char[]>(2 * kept + next_read_);
-        std::copy_n(input_.get() + taken_, kept, made.get());
-        input_ = std::move(made);
-        input_size_ = 2 * kept + next_read_;
-    } else if (kept > 0) {
+    if (kept > 0 && filled_ < input().size())
         return;
+    if (kept > 0) {
+        std::vector<char> larger(2 * kept + busy_read);
+        std::ranges::copy(input().subspan(taken_), larger.begin());
+        large_input_ = std::move(larger);
+    } else if (ws_.is_message_done()) {
+        keep_spare(buffer_use::input, large_input_);
+    } else if (large_input_.empty()) {
+        large_input_ = take_spare(buffer_use::input);
+        large_input_.resize(busy_read);
     }
     taken_ = 0;
     filled_ = kept;
@@ -180,14 +202,13 @@ void websocket_core::start_read()
         return;
     make_room();
     ws_.async_read_some(
-        asio::buffer(input_.get() + filled_, input_size_ - filled_),
+        asio::buffer(input().data(), input().size()) + filled_,
         [self = shared_from_this()](error_code ec, std::size_t n) { self->on_read(ec, n); });
 }
 
 void websocket_core::on_read(error_code ec, std::size_t n)
 {
     reading_ = false;
-    next_read_ = ws_.is_message_done() ? idle_read : busy_read;
     auto const text = n > 0 && ws_.got_text();
     if (text)
         ec = make(fault::text);

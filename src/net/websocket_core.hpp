@@ -7,12 +7,13 @@
 #include <boost/beast/websocket/stream.hpp>
 
 #include <array>
+#include <span>
 #include <vector>
 
 namespace sluice::net {
 
-/// One read or write handles as many messages as need no wait. Each passes through a buffer of this
-/// class, because Beast keeps the buffer of an operation that waits. Such operations keep it alive.
+/// One read or write handles as many messages as need no wait. Beast keeps the buffer of an
+/// operation that waits, so such an operation gets a buffer of this class, and keeps this object alive.
 class websocket_core final : public std::enable_shared_from_this<websocket_core> {
 public:
     using socket = boost::beast::websocket::stream<stream_socket, false>;
@@ -34,10 +35,12 @@ public:
 private:
     std::size_t next_message_size(std::string_view data) noexcept;
     std::size_t take_input(boost::asio::mutable_buffer into) noexcept;
+    std::span<char> input() noexcept;
     void make_room();
     void start_read();
     void on_read(error_code ec, std::size_t n);
-    void start_write(std::string_view message);
+    std::string_view copy_of(std::string_view message);
+    void start_write(std::string_view message, bool is_followed);
     void on_written(error_code ec);
     void start_close();
     void post_ready(readiness which);
@@ -45,11 +48,10 @@ private:
 
     socket ws_;
     std::array<std::shared_ptr<stream_waiter>, 2> waiters_;  // by readiness
-    std::unique_ptr<char[]> input_;
-    std::size_t input_size_ = 0;
-    std::size_t taken_ = 0;   // of input_, by whom it is for
-    std::size_t filled_ = 0;  // of input_
-    std::size_t next_read_;
+    std::array<char, 4096> small_input_{};  // for the start of a message, which may never come
+    std::vector<char> large_input_;         // for the rest of a message
+    std::size_t taken_ = 0;                 // of input(), by whom it is for
+    std::size_t filled_ = 0;                // of input()
     std::vector<char> output_;
     enum class phase : std::uint8_t { start, sasl, amqp } phase_ = phase::start;  // of the output
     std::size_t frame_left_ = 0;  // unwritten bytes of a protocol header or SASL frame

@@ -7,6 +7,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <random>
 
 namespace sluice::net::websocket_test {
@@ -119,6 +120,47 @@ TEST(WebSocket, AMessageAndItsHeaderTakeOneWrite)
     }
 }
 
+TEST(WebSocket, FourMessagesShareAWrite)
+{
+    auto const data = pattern(8 * 65'528uz);
+    for (auto const up : {true, false}) {
+        ready_rig r;
+        auto& pipe = up ? *r.to_server : *r.to_client;
+        pipe.writes = 0;
+        EXPECT_FALSE(write_all(r, up ? r.c() : r.s(), data, [] {}));
+        EXPECT_EQ(pipe.writes, 2u);
+        EXPECT_TRUE((up ? r.server_reader : r.client_reader).all() == data);
+    }
+}
+
+TEST(WebSocket, AWriteThatWaitsNeedsNoneOfTheCallersBytesAndAPongSplitsNoMessage)
+{
+    for (auto const up : {true, false})
+        for (auto const pong_is_first : {true, false}) {
+            ready_rig r;
+            auto& pipe = up ? *r.to_server : *r.to_client;
+            auto const ping = [&] {
+                (up ? r.to_client : r.to_server)
+                    ->inject(r.io, up ? std::string{"\x89\x04ping"}
+                                      : std::string{"\x89\x84\0\0\0\0ping", 10});
+                EXPECT_EQ((up ? r.client_reader : r.server_reader).all(), "");
+            };
+            pipe.room = 3;
+            if (pong_is_first)
+                ping();
+            auto data = pattern(200'000);
+            error_code ec;
+            auto const taken = (up ? r.c() : r.s()).write_some(boost::asio::buffer(data), ec);
+            ASSERT_GT(taken, 0u);
+            std::ranges::fill(data, '!');
+            if (!pong_is_first)
+                ping();
+            pipe.room = 1'000;
+            EXPECT_TRUE((up ? r.server_reader : r.client_reader).all() == pattern(taken))
+                << up << pong_is_first;
+        }
+}
+
 TEST(WebSocket, OneCallWritesOrReadsManyMessages)
 {
     auto const data = pattern(400'000);
@@ -163,7 +205,7 @@ TEST(WebSocket, InputThatArrivedBeforeAResetIsReadWithoutAWaitOnceAWriteFails)
         r.to_client->reader = reader;
         r.to_server->ended = true;
         r.to_client->end(r.io);
-        EXPECT_EQ(write_all(r, r.c(), pattern(100'000), [] {}), boost::asio::error::broken_pipe);
+        EXPECT_EQ(write_all(r, r.c(), pattern(300'000), [] {}), boost::asio::error::broken_pipe);
         error_code ec;
         std::string got(300'000, '\0');
         got.resize(r.c().read_some(boost::asio::buffer(got), ec));
