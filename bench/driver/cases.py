@@ -245,6 +245,15 @@ UNSENT_LIMITS = replace(
     keys=(*PERCENTILES, "streamed_mib"),
 )
 
+BESIDE_PIPELINE = replace(
+    SLOW_LINE,
+    name="Beside 1 MiB messages at 100 Mbit/s",
+    options=SLOW_LINE.options | {"pipelined": True},
+    peers=(CLIENT, LIMITED, SLOW_LINE.peers[-1]),
+    keys=("p50_us", "streamed_mib"),
+    count_min=10,  # With default options, a round trip takes a third of a second.
+)
+
 BOTH_MODES = CLIENT.tuned(in_flight=4000), DIRECT.tuned(in_flight=4000)
 BATCHES = small("64 B, prefetch 4,000", {"credit": 4000}, *BOTH_MODES, ENGINE)
 MANY_LINKS = small("64 B, 8 links", {"links": 8, "credit": 500}, *BOTH_MODES, ENGINE)
@@ -267,7 +276,7 @@ VARIANTS = (
     Case("10,000 a second", {"rate": 10_000}, (CLIENT, ENGINE, PROTON_40), keys=PERCENTILES, count_min=1000),
 )
 
-ALL = (*RATES, *API, *BESIDE_CPP, *LATENCY, UNSENT_LIMITS, *VARIANTS)
+ALL = (*RATES, *API, *BESIDE_CPP, *LATENCY, UNSENT_LIMITS, BESIDE_PIPELINE, *VARIANTS)
 
 PROTON_BATCHES = PROTON_40.tuned(batch=500)
 COSTS = (

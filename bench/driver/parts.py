@@ -73,7 +73,7 @@ PARTS = {
     "slow-line": Part(
         "round trips at 100 Mbit/s, with and without always_limit_unsent",
         PEERS,
-        partial(tcp.measure, (cases.UNSENT_LIMITS,)),
+        partial(tcp.measure, (cases.UNSENT_LIMITS, cases.BESIDE_PIPELINE)),
         tcp.render,
         default=False,
         page="bench/latency.md",

@@ -82,6 +82,7 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
                                                      {"--presettled", &w.presettled},
                                                      {"--serial", &w.serial},
                                                      {"--body", &w.body},
+                                                     {"--pipelined", &w.pipelined},
                                                      {"--direct", &w.direct},
                                                      {"--message", &w.message},
                                                      {"--properties", &w.properties},

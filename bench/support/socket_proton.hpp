@@ -339,7 +339,7 @@ private:
                 ++bodies_;
                 pn_delivery(body_,
                             pn_dtag(reinterpret_cast<char const*>(&bodies_), sizeof bodies_));
-                body_left_ = socket_work::body_size;
+                body_left_ = work_.body_size();
             }
             pn_link_send(body_, part_.data(), part_.size());
             body_left_ -= part_.size();

@@ -347,15 +347,17 @@ inline void wait_for_bodies(body_progress const& progress)
 }
 
 /// Streams one large body after the other, until it is stopped.
-inline std::jthread sluice_bodies(client::session const& on, body_progress& progress)
+inline std::jthread sluice_bodies(client::session const& on, std::size_t size,
+                                  body_progress& progress)
 {
     return std::jthread{
-        [link = on.open_sender(socket_work::body_address, {.durable = false}), &progress](std::stop_token over) {
+        [link = on.open_sender(socket_work::body_address, {.durable = false}), size,
+         &progress](std::stop_token over) {
             bytes const part(socket_work::body_part, std::byte{'x'});
             try {
                 while (!over.stop_requested()) {
                     auto const body = link.stream();
-                    for (std::size_t n = 0; n < socket_work::body_size && !over.stop_requested();) {
+                    for (std::size_t n = 0; n < size && !over.stop_requested();) {
                         n += body.write_data(part);
                         progress += part.size();
                     }
@@ -368,11 +370,30 @@ inline std::jthread sluice_bodies(client::session const& on, body_progress& prog
         }};
 }
 
+/// As sluice_bodies(), with whole messages.
+inline std::jthread sluice_pipelined_bodies(client::session const& on, std::size_t size,
+                                            body_progress& progress)
+{
+    auto const link = on.open_sender(socket_work::body_address, {.durable = false});
+    return std::jthread{[link, size, &progress](std::stop_token const& over) {
+        message const body{bytes(size, std::byte{'x'})};
+        client::send_pipeline const pipeline{link};
+        try {
+            for (; !over.stop_requested(); progress += size) pipeline.push(body);
+            std::ignore = pipeline.flush();
+        } catch (boost::system::system_error const&) {
+            // The other side has all its messages, and has left.
+        }
+    }};
+}
+
 /// As sluice_bodies(), from completion handlers, until the connection closes.
 class sluice_body_writer : public std::enable_shared_from_this<sluice_body_writer> {
 public:
-    sluice_body_writer(client::session const& on, body_progress& progress)
-        : link_{on.open_sender(socket_work::body_address, {.durable = false})}, progress_{progress}
+    sluice_body_writer(client::session const& on, std::size_t size, body_progress& progress)
+        : link_{on.open_sender(socket_work::body_address, {.durable = false})},
+          size_{size},
+          progress_{progress}
     {
     }
     void next()
@@ -385,7 +406,7 @@ public:
         };
         written_ += part_.size();
         progress_ += part_.size();
-        if (written_ <= socket_work::body_size)
+        if (written_ <= size_)
             return body_.async_write_data(part_, std::move(again));
         written_ = 0;
         body_.async_finish(std::move(again));
@@ -393,6 +414,7 @@ public:
 
 private:
     client::sender link_;
+    std::size_t const size_;
     body_progress& progress_;
     client::body_stream body_;
     bytes const part_ = bytes(socket_work::body_part, std::byte{'x'});
@@ -418,9 +440,11 @@ inline void sluice_send(socket_work const& w)
         for (unsigned i = 0; i < w.idle_sessions; ++i)
             idle.push_back(connections.back().begin().open_sender("idle"));
         if (w.body && w.direct)
-            std::make_shared<sluice_body_writer>(session, progress)->next();
+            std::make_shared<sluice_body_writer>(session, w.body_size(), progress)->next();
+        else if (w.body && w.pipelined)
+            bodies = sluice_pipelined_bodies(session, w.body_size(), progress);
         else if (w.body)
-            bodies = sluice_bodies(session, progress);
+            bodies = sluice_bodies(session, w.body_size(), progress);
     }
     if (w.body)
         wait_for_bodies(progress);

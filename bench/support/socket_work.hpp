@@ -33,6 +33,7 @@ struct socket_work {
     std::string through;       // the URL of a broker that both sides connect to; empty: no broker
     unsigned connections = 1;  // with a session and `links` links each
     bool body = false;         // beside them on the same session, one after another: large bodies
+    bool pipelined = false;    // those bodies have 1 MiB, and our client uses a send_pipeline
     bool observed = false;     // our client has an observer that does nothing
     bool direct = false;       // our client runs I/O and handlers on one thread
     bool message = false;      // encode each send from a message object and decode each delivery
@@ -60,9 +61,9 @@ struct socket_work {
     std::uint32_t window = 0;       // Proton-C's session window in frames; 0: unlimited
     bool eager = false;  // its poll loop queues a batch beyond its credit, and writes flows at once
 
-    static constexpr std::size_t body_size = std::size_t{100} << 20;
     static constexpr std::size_t body_part = 65'536;  // octets written at once
     static constexpr char const* body_address = "body";
+    std::size_t body_size() const noexcept { return std::size_t{pipelined ? 1U : 100U} << 20; }
     bool allows_send(std::uint64_t pending) const noexcept
     {
         return in_flight == 0 || pending < in_flight;
