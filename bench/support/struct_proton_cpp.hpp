@@ -25,7 +25,11 @@ public:
         to << proton::codec::start::map();
         add(to, v);
         to << proton::codec::finish();
-        return message_.encode();
+        std::vector<char> out;
+        out.reserve(last_size_);  // Proton encodes again each time that it doubles the buffer.
+        message_.encode(out);
+        last_size_ = out.size();
+        return out;
     }
 
     template <class T>
@@ -74,6 +78,7 @@ private:
     }
 
     proton::message message_;
+    std::size_t last_size_ = 0;
 };
 
 }  // namespace sluice::bench
