@@ -7,10 +7,11 @@ namespace sluice::tools::address_test {
 namespace {
 
 std::string parsed(std::string_view text, std::optional<std::uint16_t> port_default = {})
-{
-    std::string fault;
-    auto const a = parse_address(text, port_default, fault);
-    return a ? a->host + " " + std::to_string(a->port) : fault;
+try {
+    auto const a = parse_address("--listen", text, port_default);
+    return a.host + " " + std::to_string(a.port);
+} catch (std::invalid_argument const& e) {
+    return e.what();
 }
 
 TEST(Address, IsAHostAndAPort)

@@ -15,14 +15,14 @@ std::string json(std::string_view text)
     return out;
 }
 
-std::string json(double number)
+std::string json(double number) { return json_number(number); }
+
+std::string base64_of(std::string_view text)
 {
     std::string out;
-    append_json(out, number);
+    write_base64([&out](std::string_view part) { out += part; }, text);
     return out;
 }
-
-std::string base64_of(std::string_view text) { return base64(std::as_bytes(std::span{text})); }
 
 TEST(JsonText, EscapesWhatJsonWants)
 {

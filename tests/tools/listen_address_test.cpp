@@ -1,6 +1,7 @@
 // Addresses to listen on.
 #include "tools/node/listen_address.hpp"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 namespace sluice::tools::listen_address_test {
@@ -8,7 +9,6 @@ namespace {
 
 TEST(ListenAddress, TheSchemeSaysWhatLiesUnderAmqp)
 {
-    std::string fault;
     struct {
         char const* text;
         bool tls_given;
@@ -22,21 +22,20 @@ TEST(ListenAddress, TheSchemeSaysWhatLiesUnderAmqp)
         {"ws://h:8080", true, false, true, 8080}, {"wss://h", false, true, true, 443},
     };
     for (auto const& c : cases) {
-        auto const a = parse_listen_address(c.text, c.tls_given, fault);
-        ASSERT_TRUE(a) << c.text << fault;
-        EXPECT_EQ(a->under.tls, c.tls) << c.text;
-        EXPECT_EQ(a->under.websocket, c.websocket) << c.text;
-        EXPECT_EQ(a->where.port, c.port) << c.text;
+        auto const a = parse_listen_address(c.text, c.tls_given);
+        EXPECT_EQ(a.under.tls, c.tls) << c.text;
+        EXPECT_EQ(a.under.websocket, c.websocket) << c.text;
+        EXPECT_EQ(a.where.port, c.port) << c.text;
     }
 }
 
 TEST(ListenAddress, AFaultSaysWhatIsExpected)
 {
-    std::string fault;
-    EXPECT_FALSE(parse_listen_address("http://h:1", false, fault));
-    EXPECT_NE(fault.find("wss://"), std::string::npos) << fault;
-    EXPECT_FALSE(parse_listen_address("amqps://:1", false, fault));
-    EXPECT_NE(fault.find("no host"), std::string::npos) << fault;
+    using testing::HasSubstr;
+    EXPECT_THAT([] { parse_listen_address("http://h:1", false); },
+                testing::ThrowsMessage<std::invalid_argument>(HasSubstr("wss://")));
+    EXPECT_THAT([] { parse_listen_address("amqps://:1", false); },
+                testing::ThrowsMessage<std::invalid_argument>(HasSubstr("no host")));
 }
 
 }  // namespace

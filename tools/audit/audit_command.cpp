@@ -61,16 +61,6 @@ struct audit_arguments {
     double stall_seconds = 1;
 };
 
-address address_of(std::string_view option, std::string const& text,
-                   std::optional<std::uint16_t> port_default)
-{
-    std::string fault;
-    auto parsed = parse_address(text, port_default, fault);
-    if (!parsed)
-        throw std::invalid_argument{std::format("{} {}", option, fault)};
-    return *parsed;
-}
-
 std::string utc_now()
 {
     auto const t = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now());
@@ -106,8 +96,8 @@ audit_proxy_options proxy_options(audit_arguments const& s, address const& liste
 
 int run_proxy(audit_arguments const& s)
 {
-    auto const listen = address_of("--listen", s.listen, std::nullopt);
-    auto const forward = address_of("--forward", s.forward, s.forward_tls ? 5671 : 5672);
+    auto const listen = parse_address("--listen", s.listen);
+    auto const forward = parse_address("--forward", s.forward, s.forward_tls ? 5671 : 5672);
     auto const options = proxy_options(s, listen, forward);
     terminal out{stdout, stderr, terminal::when_full::drop};
     audit_report report{out, s.report};

@@ -15,6 +15,7 @@
 
 #include <array>
 #include <format>
+#include <sstream>
 #include <vector>
 
 namespace sluice::tools {
@@ -65,13 +66,6 @@ int descriptor_of(net::byte_stream& stream) noexcept
     auto* const shareable = net::shareable_stream::of(&stream);
     auto* const plain = shareable != nullptr ? shareable->as_plain() : nullptr;
     return plain != nullptr ? plain->descriptor() : -1;
-}
-
-std::string text(asio::ip::tcp::endpoint const& e)
-{
-    auto const host = e.address().to_string();
-    return e.address().is_v6() ? std::format("[{}]:{}", host, e.port())
-                               : std::format("{}:{}", host, e.port());
 }
 
 }  // namespace
@@ -151,11 +145,7 @@ audit_proxy::audit_proxy(asio::io_context& io, audit_proxy_options o, audit_repo
     auto const found =
         tcp::resolver{io}.resolve(options_.listen_host, std::to_string(options_.listen_port),
                                   tcp::resolver::passive | tcp::resolver::numeric_service);
-    auto const where = found.begin()->endpoint();
-    acceptor_.open(where.protocol());
-    acceptor_.set_option(asio::socket_base::reuse_address{platform::listeners_reuse_address});
-    acceptor_.bind(where);
-    acceptor_.listen();
+    acceptor_ = tcp::acceptor{io, found.begin()->endpoint(), platform::listeners_reuse_address};
     asio::co_spawn(io_, accept_all(), asio::detached);
     asio::co_spawn(io_, watch(), asio::detached);
 }
@@ -177,7 +167,8 @@ asio::awaitable<void> audit_proxy::accept_all()
         if (stopped_)
             co_return;
         if (!ec) {
-            asio::co_spawn(io_, serve(std::move(socket), text(peer)), asio::detached);
+            auto name = (std::ostringstream{} << peer).str();
+            asio::co_spawn(io_, serve(std::move(socket), std::move(name)), asio::detached);
             continue;
         }
         // Out of descriptors, as a rule: those who wait are served when others have gone.

@@ -7,11 +7,14 @@
 
 #include <sluice/node/node.hpp>
 
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/use_future.hpp>
+
+#include <array>
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <format>
-#include <mutex>
+#include <future>
 #include <print>
 #include <stdexcept>
 #include <system_error>
@@ -19,6 +22,7 @@
 
 #ifdef __GLIBC__
 #include <malloc.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #endif
@@ -39,7 +43,7 @@ void raise_descriptor_limit(std::uint64_t wanted)
             wanted, limit)};
 }
 
-/// So many at a time: connect, begin, attach both links.
+/// Opens connections with a session and two links each, and keeps them until it is destroyed.
 class opener {
 public:
     opener(bench_settings const& s, std::string url)
@@ -47,95 +51,51 @@ public:
     {
     }
 
-    /// @returns seconds @throws std::runtime_error with the first failure
+    /// @returns seconds @throws std::runtime_error with the cause of a failure
     double open_all()
     {
-        constexpr std::uint64_t at_once = 32;
         auto const began = clock::now();
-        {
-            std::unique_lock lock{mutex_};
-            for (std::uint64_t i = 0; i != std::min(at_once, s_.idle_connections); ++i) next();
-            changed_.wait(lock, [&] { return done_ == s_.idle_connections || !problem_.empty(); });
-            if (!problem_.empty())
-                throw std::runtime_error{problem_};
-        }
+        std::vector<std::future<void>> running;
+        for (auto& lane : lanes_)
+            running.push_back(boost::asio::co_spawn(container_->get_executor(), open_in_turn(lane),
+                                                    boost::asio::use_future));
+        for (auto const& one : running) one.wait();
+        for (auto& one : running) one.get();
         return std::chrono::duration<double>{clock::now() - began}.count();
     }
 
 private:
-    struct one {
+    struct idle_connection {
         client::connection connection;
         client::session session;
         client::sender sender;
         client::receiver receiver;
     };
 
-    /// @pre locked
-    void next()
-    {
-        if (started_ == s_.idle_connections || !problem_.empty())
-            return;
-        auto const number = started_++;
-        container_->async_connect(url_, s_.peer.connection(),
-                                  [this, number](client::error_code ec, client::connection c) {
-                                      if (failed(ec, c))
-                                          return;
-                                      auto const o = std::make_shared<one>();
-                                      o->connection = std::move(c);
-                                      begin(o, number);
-                                  });
-    }
-
-    void begin(std::shared_ptr<one> const& o, std::uint64_t number)
-    {
-        auto const address = std::format("idle.{}", number % 100);
-        o->connection.async_begin([this, o, address](client::error_code ec, client::session s) {
-            if (failed(ec, s))
-                return;
-            o->session = std::move(s);
-            o->session.async_open_sender(
-                address, [this, o, address](client::error_code e, client::sender l) {
-                    if (failed(e, l))
-                        return;
-                    o->sender = std::move(l);
-                    o->session.async_open_receiver(
-                        address, [this, o](client::error_code e2, client::receiver r) {
-                            if (failed(e2, r))
-                                return;
-                            o->receiver = std::move(r);
-                            std::lock_guard const lock{mutex_};
-                            open_.push_back(*o);
-                            ++done_;
-                            next();
-                            if (done_ == s_.idle_connections)
-                                changed_.notify_all();
-                        });
-                });
-        });
-    }
-
-    bool failed(client::error_code const& ec, auto const& handle)
-    {
-        if (!ec)
-            return false;
-        auto const why = handle ? handle.error() : nullptr;
-        std::lock_guard const lock{mutex_};
-        if (problem_.empty())
-            problem_ = std::format("after {} connections: {}", done_,
-                                   why && !why->text.empty() ? why->text : ec.message());
-        changed_.notify_all();
-        return true;
+    boost::asio::awaitable<void> open_in_turn(std::vector<idle_connection>& opened)
+    try {
+        for (auto number = started_++; number < s_.idle_connections; number = started_++) {
+            auto const address = std::format("idle.{}", number % 100);
+            auto& one = opened.emplace_back();
+            one.connection = co_await container_->async_connect(url_, options_);
+            one.session = co_await one.connection.async_begin();
+            one.sender = co_await one.session.async_open_sender(address);
+            one.receiver = co_await one.session.async_open_receiver(address);
+            ++done_;
+        }
+    } catch (boost::system::system_error const& e) {
+        started_ = s_.idle_connections;  // stops the other lanes
+        throw std::runtime_error{
+            std::format("after {} connections: {}", done_.load(), plain_text(e))};
     }
 
     bench_settings const& s_;
     std::string url_;
-    std::mutex mutex_;  // of what follows
-    std::condition_variable changed_;
-    std::uint64_t started_ = 0;
-    std::uint64_t done_ = 0;
-    std::string problem_;
-    std::vector<one> open_;
-    std::unique_ptr<client::container> container_;  // its threads call this: goes first
+    client::connection_options options_ = s_.peer.connection();
+    std::atomic<std::uint64_t> started_ = 0;
+    std::atomic<std::uint64_t> done_ = 0;
+    std::array<std::vector<idle_connection>, 32> lanes_;  // Each opens one connection at a time.
+    std::unique_ptr<client::container> container_;
 };
 
 void report(bench_settings const& s, double seconds, std::optional<double> heap)
@@ -167,66 +127,38 @@ std::uint64_t heap_in_use()
     return m.uordblks + m.hblkhd;
 }
 
-class channel_pipe {
-public:
-    channel_pipe()
-    {
-        if (::pipe(ends_) != 0)
-            throw std::system_error{errno, std::generic_category(), "cannot make a pipe"};
-    }
-    ~channel_pipe()
-    {
-        ::close(ends_[0]);
-        ::close(ends_[1]);
-    }
-    channel_pipe(channel_pipe const&) = delete;
-    channel_pipe& operator=(channel_pipe const&) = delete;
-    template <class T>
-    void put(T const& v)
-    {
-        std::ignore = ::write(ends_[1], &v, sizeof v);
-    }
-    /// @returns false if the other side is gone
-    template <class T>
-    bool get(T& v)
-    {
-        return ::read(ends_[0], &v, sizeof v) == sizeof v;
-    }
-    void close_writing() { ::close(std::exchange(ends_[1], ::dup(ends_[0]))); }
-
-private:
-    int ends_[2];
-};
-
 /// The client's side in a process of its own, so that the heap of this one is the node's alone.
 /// What it was that failed, the child has said itself.
 int run_embedded(bench_settings const& s)
 {
-    channel_pipe port_pipe;
-    channel_pipe took_pipe;
-    channel_pipe end_pipe;
+    std::array<int, 2> ends{};
+    if (::socketpair(AF_UNIX, SOCK_STREAM, 0, ends.data()) != 0)
+        throw std::system_error{errno, std::generic_category(), "cannot make a pair of sockets"};
     auto const child = ::fork();  // before there is any thread
     if (child < 0)
         throw std::system_error{errno, std::generic_category(), "cannot start a process"};
+    platform::close_file(ends[child == 0 ? 0 : 1]);
+    platform::file_guard const other_process{ends[child == 0 ? 1 : 0]};
+    auto const put = [&](auto const& v) {
+        std::ignore = platform::write_file(other_process.descriptor, &v, sizeof v);
+    };
+    auto const get = [&](auto& v) {  // false once the other process has closed its end
+        return platform::read_file(other_process.descriptor, &v, sizeof v) == sizeof v;
+    };
     if (child == 0) {
-        auto status = 0;
         try {
-            port_pipe.close_writing();
-            end_pipe.close_writing();
             std::uint16_t port = 0;
-            if (!port_pipe.get(port))
+            if (!get(port))
                 ::_exit(2);
             opener all{s, std::format("amqp://127.0.0.1:{}", port)};
-            took_pipe.put(all.open_all());
-            char end = 0;
-            std::ignore = end_pipe.get(end);  // until the other end is closed
+            put(all.open_all());
+            std::ignore = get(port);  // keeps the connections until the parent has measured
         } catch (std::exception const& e) {
             std::print(stderr, "sluice bench: {}\n", plain_text(e));
-            status = 1;
+            ::_exit(1);
         }
-        ::_exit(status);
+        ::_exit(0);
     }
-    took_pipe.close_writing();
     node::node_options options;
     options.connections_max = s.idle_connections + 16;
     node::node node{options};
@@ -235,14 +167,14 @@ int run_embedded(bench_settings const& s)
     if (!port)
         throw std::runtime_error{fault};
     auto const before = heap_in_use();
-    port_pipe.put(*port);
+    put(*port);
     double seconds = 0;
-    if (took_pipe.get(seconds)) {
+    if (get(seconds)) {
         auto const heap =
             static_cast<double>(heap_in_use() - before) / static_cast<double>(s.idle_connections);
         report(s, seconds, heap);
     }
-    end_pipe.close_writing();
+    ::shutdown(other_process.descriptor, SHUT_WR);
     int status = 0;
     ::waitpid(child, &status, 0);
     node.stop();

@@ -17,7 +17,6 @@
 #include <memory>
 #include <print>
 #include <stdexcept>
-#include <stop_token>
 #include <system_error>
 #include <thread>
 
@@ -143,10 +142,8 @@ int run_channel_send(channel_settings const& s)
 int run_channel_recv(channel_settings const& s)
 {
     return with_channel(s, [&](auto const& c) {
-        std::stop_source source;
-        interrupt stop;
-        stop.on_request([source]() mutable { source.request_stop(); });
-        return print_values(*c.core(), s, source.get_token());
+        interrupt const stop;
+        return print_values(*c.core(), s, stop.token());
     });
 }
 

@@ -3,16 +3,20 @@
 
 #include "net/endpoint_text.hpp"
 
+#include <format>
+#include <stdexcept>
+
 namespace sluice::tools {
 
-std::optional<address> parse_address(std::string_view text,
-                                     std::optional<std::uint16_t> port_default, std::string& fault)
+address parse_address(std::string_view option, std::string_view text,
+                      std::optional<std::uint16_t> port_default)
 {
+    std::string fault;
     auto const where = net::detail::parse_endpoint(text, port_default, fault);
-    if (where && !where->has_scheme)
-        return address{where->host, where->port};
-    fault = "is not HOST:PORT: " + (text.find("://") != text.npos ? "omit the scheme" : fault);
-    return std::nullopt;
+    if (!where || where->has_scheme)
+        throw std::invalid_argument{std::format("{} is not HOST:PORT: {}", option,
+                                                text.contains("://") ? "omit the scheme" : fault)};
+    return {where->host, where->port};
 }
 
 }  // namespace sluice::tools

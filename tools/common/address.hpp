@@ -14,8 +14,8 @@ struct address {
 };
 
 /// Reads "127.0.0.1:5672", "[::1]:5672", "broker:5672", or with `port_default` no port at all.
-/// @returns nullopt, and says in `fault` what was wrong and what is expected.
-std::optional<address> parse_address(std::string_view text,
-                                     std::optional<std::uint16_t> port_default, std::string& fault);
+/// @throws std::invalid_argument that names `option`, what is wrong, and what is expected
+address parse_address(std::string_view option, std::string_view text,
+                      std::optional<std::uint16_t> port_default = {});
 
 }  // namespace sluice::tools

@@ -3,6 +3,7 @@
 
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/safe_text.hpp"
+#include "tools/json/scalar_text.hpp"
 
 #include <boost/system/system_error.hpp>
 
@@ -23,15 +24,9 @@ bool is_code(std::string_view text)
     if (colon == text.npos)
         return false;
     auto const name = text.substr(0, colon);
-    auto const number = text.substr(colon + 1);
-    auto const is = [](auto test) {
-        return [test](char c) { return test(static_cast<unsigned char>(c)) != 0; };
-    };
-    return !name.empty() && std::count(name.begin(), name.end(), ':') <= 1 && !number.empty()
-           && std::isalpha(static_cast<unsigned char>(name.front())) != 0
-           && std::all_of(number.begin() + (number.front() == '-' ? 1 : 0), number.end(),
-                          is([](int c) { return std::isdigit(c); }))
-           && std::none_of(name.begin(), name.end(), is([](int c) { return std::isspace(c); }));
+    return !name.empty() && std::isalpha(static_cast<unsigned char>(name.front())) != 0
+           && std::ranges::count(name, ':') <= 1 && !name.contains(' ')
+           && number<std::int64_t>(text.substr(colon + 1));
 }
 
 bool is_of_files(std::exception const& e)

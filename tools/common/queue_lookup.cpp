@@ -18,18 +18,6 @@ namespace {
 
 constexpr std::chrono::seconds lookup_timeout{2};
 
-std::uint64_t count_of(value const& v)
-{
-    if (auto const* const n = v.get_if<std::uint64_t>())
-        return *n;
-    if (auto const* const n = v.get_if<std::uint32_t>())
-        return *n;
-    if (auto const* const n = v.get_if<std::int64_t>())
-        return static_cast<std::uint64_t>(*n);
-    auto const* const n = v.get_if<std::int32_t>();
-    return n != nullptr ? static_cast<std::uint64_t>(*n) : 0;
-}
-
 }  // namespace
 
 bool is_sluice_node(client::remote_open const& broker) noexcept
@@ -53,7 +41,7 @@ node_reply ask_node(client::connection const& on, std::string const& operation,
     node_reply out;
     for (auto const& [key, content] : reply.application_properties) {
         if (key.text() == "statusCode")
-            out.status = static_cast<std::int64_t>(count_of(content));
+            out.status = content.integer().value_or(0);
         else if (key.text() == "statusDescription")
             out.description = content.text().value_or("");
     }
@@ -64,11 +52,9 @@ node_reply ask_node(client::connection const& on, std::string const& operation,
 
 std::uint64_t number_in(value const& map, std::string_view key)
 {
-    if (auto const* const entries = map.get_if<value_map>())
-        for (auto const& [name, content] : *entries)
-            if (name.text() == key)
-                return count_of(content);
-    return 0;
+    auto const* const entries = map.get_if<value_map>();
+    auto const* const found = entries ? entries->find(key) : nullptr;
+    return found ? static_cast<std::uint64_t>(found->integer().value_or(0)) : 0;
 }
 
 std::optional<rabbitmq::queue_info> get_rabbitmq_queue(client::connection const& on,

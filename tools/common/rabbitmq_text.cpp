@@ -2,58 +2,30 @@
 #include "tools/common/rabbitmq_text.hpp"
 
 #include "codec/instant.hpp"
+#include "codec/text_encoding.hpp"
 #include "tools/common/option_text.hpp"
+#include "tools/json/scalar_text.hpp"
 
 #include <sluice/rabbitmq/address.hpp>
 
 #include <algorithm>
-#include <charconv>
 #include <format>
 #include <stdexcept>
 
 namespace sluice::tools {
 namespace {
 
-/// Returns nothing unless all of `text` is digits that fit a T.
-template <class T>
-std::optional<T> digits_as(std::string_view text, int base = 10)
-{
-    T n{};
-    auto const [end, fault] = std::from_chars(text.data(), text.data() + text.size(), n, base);
-    if (fault != std::errc{} || end != text.data() + text.size() || text.starts_with('-'))
-        return std::nullopt;
-    return n;
-}
-
-std::optional<std::string> strictly_decoded(std::string_view text)
-{
-    std::string out;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        if (text[i] != '%') {
-            out += text[i];
-            continue;
-        }
-        auto const byte = digits_as<unsigned>(text.substr(i + 1, 2), 16);
-        if (!byte || i + 2 >= text.size())
-            return std::nullopt;
-        out += static_cast<char>(*byte);
-        i += 2;
-    }
-    return out;
-}
-
 /// Whether the broker can read `address` as it is: its parts are path segments of RFC 3986.
 bool is_wire_address(std::string_view address)
 {
     auto const allowed = [](char c) {
-        return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
-               || std::string_view{"-._~!$&'()*+,;=:@%/"}.find(c) != std::string_view::npos;
+        return is_unreserved(c) || std::string_view{"!$&'()*+,;=:@%/"}.contains(c);
     };
     auto const slashes = std::ranges::count(address, '/');
     return (address.starts_with("/queues/")
                 ? slashes == 2 && !address.ends_with('/')
                 : address.starts_with("/exchanges/") && address != "/exchanges/" && slashes <= 3)
-           && std::ranges::all_of(address, allowed) && strictly_decoded(address);
+           && std::ranges::all_of(address, allowed) && !percent_decode(address).stray_percent;
 }
 
 /// Drops a fraction of a second, and limits the result to the years that the clock can hold.
@@ -78,12 +50,12 @@ std::optional<rabbitmq_node> parse_rabbitmq_node(std::string_view address)
         return std::nullopt;
     rest.remove_prefix(rest.find('/') + 1);
     auto const decode = [&](std::string_view text, char const* part) {
-        auto const decoded = strictly_decoded(text);
-        if (!decoded || text.find('/') != std::string_view::npos)
-            throw std::invalid_argument{
-                std::format("the {} '{}' contains {}", part, text,
-                            decoded ? "a '/'; write it as %2F" : "a stray '%'; write it as %25")};
-        return *decoded;
+        auto const decoded = percent_decode(text);
+        if (decoded.stray_percent || text.contains('/'))
+            throw std::invalid_argument{std::format(
+                "the {} '{}' contains {}", part, text,
+                decoded.stray_percent ? "a stray '%'; write it as %25" : "a '/'; write it as %2F")};
+        return decoded.text;
     };
     auto const slash = node.is_queue ? std::string_view::npos : rest.find('/');
     node.name = decode(rest.substr(0, slash), node.is_queue ? "queue name" : "exchange name");
@@ -110,13 +82,13 @@ rabbitmq::stream_offset parse_stream_offset(std::string const& text,
     using position = rabbitmq::stream_position;
     if (text == "first" || text == "last" || text == "next")
         return text == "first" ? position::first : text == "last" ? position::last : position::next;
-    if (auto const offset = digits_as<std::int64_t>(text))
+    if (auto const offset = number<std::int64_t>(text); offset && !text.starts_with('-'))
         return *offset;
     if (auto const time = rfc3339_time(text))
         return *time;
     auto age = text;
     convert_duration(age, 1);
-    if (auto const ms = digits_as<std::int64_t>(age); ms && age != text)
+    if (auto const ms = number<std::int64_t>(age); ms && age != text && !age.starts_with('-'))
         return now
                - std::min(std::chrono::milliseconds{*ms},
                           std::chrono::floor<std::chrono::milliseconds>(now.time_since_epoch()));

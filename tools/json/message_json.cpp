@@ -1,7 +1,10 @@
 // Messages and AMQP values as JSON.
 #include "tools/json/message_json.hpp"
 
+#include "codec/text_encoding.hpp"
 #include "tools/common/number_text.hpp"
+
+#include <boost/locale/encoding_utf.hpp>
 
 #include <cmath>
 #include <format>
@@ -10,88 +13,40 @@
 namespace sluice::tools {
 namespace {
 
-std::string hex(bytes_view octets)
+template <class T>
+std::string scalar_json(T const& v)
 {
-    std::string out;
-    for (auto const o : octets) out += std::format("{:02x}", std::to_integer<unsigned>(o));
-    return out;
+    if constexpr (std::same_as<T, char32_t>)
+        return json_object{}.add("@char", boost::locale::conv::utf_to_utf<char>(&v, &v + 1)).text();
+    else if constexpr (std::integral<T>)
+        return std::format("{}", v);
+    else if constexpr (std::floating_point<T>)
+        return std::isfinite(v) ? number_text(v) : json_number(v);
+    else if constexpr (std::same_as<T, timestamp>)
+        return json_object{}.add("@timestamp", v.milliseconds).text();
+    else if constexpr (std::same_as<T, uuid>)
+        return json_object{}.add("@uuid", std::format("{}", v)).text();
+    else
+        return json_object{}.add("@decimal", hex_text(v.octets)).text();
 }
-
-std::string utf8(char32_t c)
-{
-    auto const v = static_cast<std::uint32_t>(c);
-    auto const tail = [v](unsigned shift) { return static_cast<char>(0x80 | ((v >> shift) & 63)); };
-    if (v < 0x80)
-        return {static_cast<char>(v)};
-    if (v < 0x800)
-        return {static_cast<char>(0xc0 | (v >> 6)), tail(0)};
-    if (v < 0x10000)
-        return {static_cast<char>(0xe0 | (v >> 12)), tail(6), tail(0)};
-    return {static_cast<char>(0xf0 | (v >> 18)), tail(12), tail(6), tail(0)};
-}
-
-std::string uuid_text(uuid const& id)
-{
-    auto out = hex(id.octets);
-    for (std::size_t const at : {8u, 13u, 18u, 23u}) out.insert(at, "-");
-    return out;
-}
-
-void append_tagged(std::string& to, std::string_view tag, std::string_view text)
-{
-    json_object o;
-    o.add(tag, text);
-    to += o.text();
-}
-
-struct appender {
-    std::string& to;
-
-    void operator()(bool v) const { to += v ? "true" : "false"; }
-    template <class T>
-        requires(std::integral<T> && !std::same_as<T, bool> && !std::same_as<T, char32_t>)
-    void operator()(T v) const
-    {
-        to += std::to_string(v);
-    }
-    void operator()(float v) const
-    {
-        // Its own shortest digits, not those of the double of the same value.
-        std::isfinite(v) ? to += number_text(v) : (append_json(to, static_cast<double>(v)), to);
-    }
-    void operator()(double v) const { append_json(to, v); }
-    template <std::size_t Octets>
-    void operator()(decimal<Octets> const& v) const
-    {
-        append_tagged(to, "@decimal", hex(v.octets));
-    }
-    void operator()(char32_t v) const { append_tagged(to, "@char", utf8(v)); }
-    void operator()(timestamp v) const
-    {
-        to += json_object{}.add("@timestamp", v.milliseconds).text();
-    }
-    void operator()(uuid const& v) const { append_tagged(to, "@uuid", uuid_text(v)); }
-};
 
 template <class... T>
-void append_first_of(std::string& to, value const& v)
+void write_first_of(text_sink const& out, value const& v)
 {
-    auto const one = [&]<class U>(U const* held) {
+    auto const write = [&](auto const* held) {
         if (held)
-            appender{to}(*held);
+            out(scalar_json(*held));
         return held != nullptr;
     };
-    if (!(one(v.get_if<T>()) || ...))
-        to += "null";
+    if (!(write(v.get_if<T>()) || ...))
+        out("null");
 }
 
 void write_scalar(text_sink const& out, value const& v)
 {
-    std::string text;
-    append_first_of<std::int32_t, std::int64_t, bool, double, std::uint8_t, std::uint16_t,
-                    std::uint32_t, std::uint64_t, std::int8_t, std::int16_t, float, decimal32,
-                    decimal64, decimal128, char32_t, timestamp, uuid>(text, v);
-    out(text);
+    write_first_of<std::int32_t, std::int64_t, bool, double, std::uint8_t, std::uint16_t,
+                   std::uint32_t, std::uint64_t, std::int8_t, std::int16_t, float, decimal32,
+                   decimal64, decimal128, char32_t, timestamp, uuid>(out, v);
 }
 
 void write_binary(text_sink const& out, std::string_view content)

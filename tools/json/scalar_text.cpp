@@ -4,6 +4,8 @@
 #include "codec/text_encoding.hpp"
 #include "tools/json/text.hpp"
 
+#include <boost/locale/encoding_utf.hpp>
+
 #include <algorithm>
 #include <format>
 #include <limits>
@@ -54,11 +56,7 @@ struct scalar_reader {
     char32_t character() const
     {
         require(!text.empty() && utf8_character(text) == text.size(), "one character");
-        char32_t out = static_cast<unsigned char>(text.front());
-        if (text.size() > 1)
-            out &= 0x7fu >> text.size();
-        for (auto const c : text.substr(1)) out = out << 6 | (static_cast<unsigned char>(c) & 63u);
-        return out;
+        return boost::locale::conv::utf_to_utf<char32_t>(std::string{text}).front();
     }
 };
 

@@ -128,23 +128,18 @@ void append_json(std::string& to, std::string_view text)
         write_json_string(out, with_replacement_characters(text));
 }
 
-void append_json(std::string& to, double number)
+std::string json_number(double number)
 {
-    if (std::isnan(number))
-        to += "\"NaN\"";
-    else if (std::isinf(number))
-        to += number > 0 ? "\"Infinity\"" : "\"-Infinity\"";
-    else
-        to += number_text(number);
+    if (std::isfinite(number))
+        return number_text(number);
+    return std::isnan(number) ? R"("NaN")" : number > 0 ? R"("Infinity")" : R"("-Infinity")";
 }
-
-std::string base64(bytes_view octets) { return to_base64(octets); }
 
 void write_base64(text_sink const& out, std::string_view content)
 {
     for (std::size_t at = 0; at < content.size(); at += text_part_max) {
         auto const part = content.substr(at, text_part_max);
-        out(base64(std::as_bytes(std::span{part})));
+        out(to_base64(std::as_bytes(std::span{part})));
     }
 }
 
@@ -170,13 +165,6 @@ json_object& json_object::add(std::string_view name, std::string_view text)
     add_name(name);
     append_json(text_, text);
     return *this;
-}
-
-json_object& json_object::add(std::string_view name, double number)
-{
-    std::string json;
-    append_json(json, number);
-    return add_json(name, json);
 }
 
 json_object& json_object::add_json(std::string_view name, std::string_view json)

@@ -32,9 +32,8 @@ void write_json_string(text_sink const& out, std::string_view text);
 void append_json(std::string& to, std::string_view text);
 /// The shortest number that reads back as the same; "NaN", "Infinity" and "-Infinity" as strings,
 /// for JSON has no such numbers.
-void append_json(std::string& to, double number);
+std::string json_number(double number);
 
-std::string base64(bytes_view octets);
 void write_base64(text_sink const& out, std::string_view content);
 
 /// A JSON object that is written while it is made, so that its values are not kept in memory.
@@ -81,7 +80,10 @@ public:
     {
         return add_json(name, std::to_string(number));
     }
-    json_object& add(std::string_view name, double number);
+    json_object& add(std::string_view name, double number)
+    {
+        return add_json(name, json_number(number));
+    }
     /// A member whose value is JSON already.
     json_object& add_json(std::string_view name, std::string_view json);
 

@@ -23,27 +23,15 @@ std::uint64_t big_endian(bytes_view b, std::size_t from, std::size_t size) noexc
 /// width, and of lists, maps and arrays. [1.2] nullopt: a value of fixed width
 std::optional<std::size_t> size_width(unsigned constructor) noexcept
 {
-    switch (constructor >> 4) {
-    case 0xa:
-    case 0xc:
-    case 0xe: return 1;
-    case 0xb:
-    case 0xd:
-    case 0xf: return 4;
-    default: return std::nullopt;
-    }
+    if (constructor < 0xa0)
+        return std::nullopt;
+    return (constructor & 0x10) != 0 ? 4 : 1;
 }
 
 std::uint64_t fixed_width(unsigned constructor) noexcept
 {
-    switch (constructor >> 4) {
-    case 0x5: return 1;
-    case 0x6: return 2;
-    case 0x7: return 4;
-    case 0x8: return 8;
-    case 0x9: return 16;
-    default: return 0;
-    }
+    auto const width = sluice::detail::widths.at(constructor);
+    return width == sluice::detail::width_unknown ? 0 : width;
 }
 
 }  // namespace

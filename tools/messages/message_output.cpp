@@ -109,7 +109,7 @@ void write_line(client::delivery const& d, output_format format, text_sink const
         write_body_for_people(out, m);
     } else {
         json_members line{out};
-        write_json_string(line.add("delivery_tag"), base64(d.tag()));
+        write_json_string(line.add("delivery_tag"), to_base64(d.tag()));
         if (d.settled())
             line.add("settled")("true");
         if (d.message_format() != 0)

@@ -101,10 +101,7 @@ http_metrics::http_metrics(std::string const& host, std::uint16_t port,
                            .resolve(host, std::to_string(port), tcp::resolver::passive)
                            .begin()
                            ->endpoint();
-    acceptor_.open(where.protocol());
-    acceptor_.set_option(tcp::acceptor::reuse_address{platform::listeners_reuse_address});
-    acceptor_.bind(where);
-    acceptor_.listen();
+    acceptor_ = tcp::acceptor{io_, where, platform::listeners_reuse_address};
     accept();
     thread_ = std::thread{[this] { io_.run(); }};
 }

@@ -3,16 +3,16 @@
 
 #include "net/endpoint_text.hpp"
 
+#include <stdexcept>
+
 namespace sluice::tools {
 
-std::optional<listen_address> parse_listen_address(std::string_view text, bool tls,
-                                                   std::string& fault)
+listen_address parse_listen_address(std::string_view text, bool tls)
 {
+    std::string fault;
     auto where = net::detail::parse_endpoint(text, tls ? 5671 : 5672, fault);
-    if (!where) {
-        fault = "is not [SCHEME://]HOST:PORT: " + fault;
-        return std::nullopt;
-    }
+    if (!where)
+        throw std::invalid_argument{"--listen is not [SCHEME://]HOST:PORT: " + fault};
     where->tls = where->has_scheme ? where->tls : tls;
     auto const written = where->to_string();
     return listen_address{{where->host, where->port},

@@ -15,8 +15,7 @@ struct listen_address {
 
 /// Reads "127.0.0.1:5671", or the same behind amqp://, amqps://, ws:// or wss://. Without a scheme
 /// it is amqps:// if `tls`, else amqp://. Without a port it is that of the scheme.
-/// @returns nullopt, and says in `fault` what was wrong and what is expected.
-std::optional<listen_address> parse_listen_address(std::string_view text, bool tls,
-                                                   std::string& fault);
+/// @throws std::invalid_argument that says what is wrong and what is expected
+listen_address parse_listen_address(std::string_view text, bool tls);
 
 }  // namespace sluice::tools

@@ -160,12 +160,9 @@ private:
 
     auto address_of(std::string const& text) const
     {
-        std::string fault;
         auto const tls = !s_.tls.cert_file.empty();
-        auto at = parse_listen_address(text, tls, fault);
-        if (!at)
-            throw std::invalid_argument{"--listen " + fault};
-        if (at->under.tls && !tls)
+        auto at = parse_listen_address(text, tls);
+        if (at.under.tls && !tls)
             throw std::invalid_argument{"--listen " + text
                                         + " needs a certificate; give --tls-cert and --tls-key"};
         return at;
@@ -177,7 +174,7 @@ private:
         std::size_t encrypted = 0;
         auto websocket = false;
         for (auto const& text : s_.listen) {
-            auto const under = address_of(text)->under;
+            auto const under = address_of(text).under;
             encrypted += under.tls ? 1U : 0U;
             websocket = websocket || under.websocket;
         }
@@ -191,15 +188,15 @@ private:
     {
         std::string fault;
         auto const at = address_of(text);
-        auto const port = node_.listen(at->where.host, at->where.port, at->under, &fault);
+        auto const port = node_.listen(at.where.host, at.where.port, at.under, &fault);
         if (!port && port.error() == error::invalid_argument)
             fault = "anybody who can reach this address could read and purge every queue; give "
                     "--users, or --allow-anonymous";
         if (!port)
             throw std::runtime_error{std::format("--listen {}: {}", text, fault)};
-        auto const sentence = at->scheme == "amqp://" ? std::string{"listening on {}"}
-                                                      : "listening on " + at->scheme + "{}";
-        announce("listening", at->where.host, *port, sentence);
+        auto const sentence = at.scheme == "amqp://" ? std::string{"listening on {}"}
+                                                      : "listening on " + at.scheme + "{}";
+        announce("listening", at.where.host, *port, sentence);
     }
 
     node::node_options telling_options()
@@ -212,12 +209,9 @@ private:
 
     void serve_metrics()
     {
-        std::string fault;
-        auto const where = parse_address(s_.metrics, std::nullopt, fault);
-        if (!where)
-            throw std::invalid_argument{"--metrics " + fault};
+        auto const where = parse_address("--metrics", s_.metrics);
         try {
-            metrics_ = std::make_unique<http_metrics>(where->host, where->port, [this] {
+            metrics_ = std::make_unique<http_metrics>(where.host, where.port, [this] {
                 return prometheus_text(node_.stats(), SLUICE_VERSION_STRING)
                        + queue_metrics(node_.list())
                        + subscription_metrics(node_.list_subscriptions());
@@ -227,7 +221,7 @@ private:
                 std::format("--metrics: cannot listen on {}: {}; use port 0 for any free port",
                             s_.metrics, e.code().message())};
         }
-        announce("metrics", where->host, metrics_->port(), "metrics at http://{}/metrics");
+        announce("metrics", where.host, metrics_->port(), "metrics at http://{}/metrics");
     }
 
     void reload()

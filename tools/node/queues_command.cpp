@@ -88,72 +88,49 @@ std::string node_channel_line(value const& channel, bool as_json)
         .text();
 }
 
-client::connection connect_to_node(node_queue_arguments const& s, client::container& container)
+/// The line for an operation that lists nothing. @param name of the queue, if it has one
+std::string node_result_line(std::string const& operation, std::string const& name,
+                             value const& reply, node_queue_arguments const& s)
 {
-    auto connection = s.peer.connect(container);
+    auto const removed = number_in(reply, "count");
+    if (operation == "read")
+        return node_queue_line(reply, s.json);
+    if (operation == "purge")
+        return s.json ? json_object{}.add("name", name).add("messages", removed).text()
+                      : std::format("purged the queue '{}': {} removed", printable(name),
+                                    counted(removed, "message"));
+    if (operation == "purge-subscription")
+        return s.json ? json_object{}.add("id", s.subscription).add("messages", removed).text()
+                      : std::format("purged subscription {}: {} removed", s.subscription,
+                                    counted(removed, "message"));
+    return s.json ? json_object{}.add("id", s.subscription).text()
+                  : std::format("deleted subscription {}", s.subscription);
+}
+
+int manage_node(std::string const& operation, bool takes_address, node_queue_arguments const& s)
+{
+    if (!takes_address && !s.peer.path().empty())
+        throw std::invalid_argument{
+            operation == "list" ? "node list: give the URL without a queue, or use 'node stat'"
+                                : "node " + operation + ": give the URL without an address"};
+    auto name = takes_address ? s.peer.target() : std::to_string(s.subscription);
+    auto const container = s.peer.container();
+    auto const connection = s.peer.connect(*container);
     if (!is_sluice_node(connection.remote()))
         throw std::invalid_argument{"the peer is not a Sluice node; for RabbitMQ, use 'sluice "
                                     "rabbitmq'"};
-    return connection;
-}
-
-node_reply ask_node_or_throw(client::connection const& on, std::string const& operation,
-                             std::string const& name)
-{
-    auto reply = ask_node(on, operation, name);
+    name = s.peer.address_on(connection, name);
+    auto const reply = ask_node(connection, operation, name);
     if (reply.status != 200 && reply.status != 204)
         throw std::runtime_error{
             std::format("the node refused: {} ({})", reply.description, reply.status)};
-    return reply;
-}
-
-int manage_node_without_address(std::string const& operation, node_queue_arguments const& s)
-{
-    if (!s.peer.path().empty())
-        throw std::invalid_argument{"node " + operation + ": give the URL without an address"};
-    auto const container = s.peer.container();
-    auto const connection = connect_to_node(s, *container);
-    auto const reply = ask_node_or_throw(connection, operation, std::to_string(s.subscription));
-    auto const removed = number_in(reply.body, "count");
-    auto const purges = operation == "purge-subscription";
-    auto const line = operation == "list-channels" ? node_channel_line : node_subscription_line;
-    json_object result;
-    result.add("id", s.subscription);
-    if (purges)
-        result.add("messages", removed);
+    auto const line = operation == "list"            ? node_queue_line
+                      : operation == "list-channels" ? node_channel_line
+                                                     : node_subscription_line;
     if (auto const* const all = reply.body.get_if<value_list>())
         for (auto const& one : *all) std::print("{}\n", line(one, s.json));
-    else if (s.json)
-        std::print("{}\n", result.text());
-    else if (purges)
-        std::print("purged subscription {}: {} removed\n", s.subscription,
-                   counted(removed, "message"));
     else
-        std::print("deleted subscription {}\n", s.subscription);
-    connection.close();
-    return 0;
-}
-
-int manage_node_queues(std::string const& operation, node_queue_arguments const& s)
-{
-    auto const lists = operation == "list";
-    if (lists && !s.peer.path().empty())
-        throw std::invalid_argument{"node list: give the URL without a queue, or use 'node stat'"};
-    auto const target = lists ? std::string{} : s.peer.target();
-    auto const container = s.peer.container();
-    auto const connection = connect_to_node(s, *container);
-    auto const name = s.peer.address_on(connection, target);
-    auto const reply = ask_node_or_throw(connection, operation, name);
-    auto const removed = number_in(reply.body, "count");
-    if (auto const* const queues = reply.body.get_if<value_list>())
-        for (auto const& queue : *queues) std::print("{}\n", node_queue_line(queue, s.json));
-    else if (operation != "purge")
-        std::print("{}\n", node_queue_line(reply.body, s.json));
-    else if (s.json)
-        std::print("{}\n", json_object{}.add("name", name).add("messages", removed).text());
-    else
-        std::print("purged the queue '{}': {} removed\n", printable(name),
-                   counted(removed, "message"));
+        std::print("{}\n", node_result_line(operation, name, reply.body, s));
     connection.close();
     return 0;
 }
@@ -166,29 +143,28 @@ void add_node_queues(CLI::App& program, action& chosen)
     node->require_subcommand(0, 1);
     auto const s = std::make_shared<node_queue_arguments>();
     auto const add = [&](char const* name, char const* operation, char const* summary,
-                         decltype(&manage_node_queues) run = manage_node_queues) {
+                         bool takes_address = true) {
         auto* const one = node->add_subcommand(name, summary);
         s->peer.add_to(*one);
         one->remove_option(one->get_option("--link-name"));
+        if (!takes_address)
+            one->remove_option(one->get_option("--address"));
         one->get_option("URL")->required();
         one->add_flag("--json", s->json, "print one line of JSON per result");
-        one->callback([&chosen, s, node, operation, run] {
+        one->callback([&chosen, s, node, operation, takes_address] {
             if (!node->parse_order().empty())
                 throw CLI::ValidationError{"put options after the subcommand; those before it "
                                            "are for running a node"};
-            chosen = [s, operation, run] { return run(operation, *s); };
+            chosen = [=] { return manage_node(operation, takes_address, *s); };
         });
         return one;
     };
-    auto* const list = add("list", "list", "List the queues of a running node");
-    list->remove_option(list->get_option("--address"));
+    auto const add_without_address = [&](char const* name, char const* summary) {
+        return add(name, name, summary, false);
+    };
+    add_without_address("list", "List the queues of a running node");
     add("stat", "read", "Show a queue's messages, bytes and links");
     add("purge", "purge", "Delete the ready messages of a queue");
-    auto const add_without_address = [&](char const* name, char const* summary) {
-        auto* const one = add(name, name, summary, manage_node_without_address);
-        one->remove_option(one->get_option("--address"));
-        return one;
-    };
     add_without_address("list-channels", "List the channels and the values that they hold");
     add_without_address("list-subscriptions", "List the subscriptions of all topics");
     for (auto* const one :

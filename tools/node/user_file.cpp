@@ -4,6 +4,7 @@
 #include "codec/text_encoding.hpp"
 #include "net/small_file.hpp"
 #include "net/text_decoder.hpp"
+#include "tools/messages/output_stream.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <algorithm>
@@ -117,23 +118,13 @@ std::vector<net::scram_keys> keys_of_password(std::string_view password, std::ui
     return out;
 }
 
-user_file::user_file(std::string path, bool may_be_new) : path_{std::move(path)}
+user_file::user_file(std::string path, bool may_be_new)
+    : path_{target_of(std::move(path))},
+      folder_{directory_of(path_)},
+      lock_{platform::lock_directory(folder_)}
 {
-    path_ = target_of(path_);
-    folder_ = std::filesystem::path{path_}.parent_path().string();
-    if (folder_.empty())
-        folder_ = ".";
-    // A constructor that throws is not followed by the destructor, and the lock would stay.
-    auto const give_up = [this](std::string const& what) {
-        auto const why = errno;
-        if (lock_ >= 0)
-            platform::close_file(lock_);
-        errno = why;
-        fail(what);
-    };
-    lock_ = platform::lock_directory(folder_);
-    if (lock_ < 0)
-        give_up("cannot open the directory " + folder_);
+    if (lock_.descriptor < 0)
+        fail("cannot open the directory " + folder_);
     std::string fault;
     auto content = net::detail::read_small_file(path_, net::detail::file_kinds::regular, &fault);
     if (content) {
@@ -145,18 +136,10 @@ user_file::user_file(std::string path, bool may_be_new) : path_{std::move(path)}
         text_ = new_user_file();
     } else if (auto const why = content.error();
                why == std::errc::invalid_argument || why == std::errc::file_too_large) {
-        platform::close_file(lock_);
         throw std::invalid_argument{fault};
     } else {
-        errno = why.value();
-        give_up("cannot read " + path_);
+        throw std::system_error{why, "cannot read " + path_};
     }
-}
-
-user_file::~user_file()
-{
-    if (lock_ >= 0)
-        platform::close_file(lock_);
 }
 
 net::sasl_users user_file::users() const
@@ -190,7 +173,7 @@ void user_file::write(std::string_view text)
         std::remove(name.c_str());
         throw std::system_error{failure, "cannot write " + path_};
     }
-    platform::sync_file(lock_);
+    platform::sync_file(lock_.descriptor);
 }
 
 bool is_open_to_others(std::string const& path) noexcept

@@ -1,6 +1,8 @@
 // The file of a node's users, as `sluice passwd` changes it.
 #pragma once
 
+#include "net/platform/platform.hpp"
+
 #include <sluice/net/sasl_users.hpp>
 
 #include <optional>
@@ -27,9 +29,6 @@ public:
     /// @param may_be_new a file that is not there is an empty one
     /// @throws std::system_error that says what could not be done with which file
     user_file(std::string path, bool may_be_new);
-    ~user_file();
-    user_file(user_file const&) = delete;
-    user_file& operator=(user_file const&) = delete;
 
     bool is_new() const noexcept { return is_new_; }
     std::string const& text() const noexcept { return text_; }
@@ -43,7 +42,7 @@ private:
     std::string path_;
     std::string folder_;
     std::string text_;
-    int lock_ = -1;
+    platform::file_guard lock_;
     bool is_new_ = false;
 };
 

@@ -1,4 +1,5 @@
 // `sluice probe`: its options.
+#include "codec/text_encoding.hpp"
 #include "tools/command.hpp"
 #include "tools/common/entry_file.hpp"
 #include "tools/common/peer_options.hpp"
@@ -126,14 +127,8 @@ std::string url_with_options(net::url const& url)
 {
     auto out = url.to_string();
     auto separator = '?';
-    for (auto const& [name, value] : url.options) {
-        out += std::format("{}{}=", std::exchange(separator, '&'), name);
-        for (char const c : value) {
-            auto const byte = static_cast<unsigned char>(c);
-            auto const plain = std::isalnum(byte) != 0 || c == '.' || c == '-' || c == '_';
-            out += plain ? std::string{c} : std::format("%{:02X}", byte);
-        }
-    }
+    for (auto const& [name, value] : url.options)
+        out += std::format("{}{}={}", std::exchange(separator, '&'), name, percent_encoded(value));
     return out;
 }
 
@@ -249,11 +244,7 @@ int probe_broker(probe_arguments const& a)
 
 int probe_clients(probe_arguments const& a, std::string const& listen)
 {
-    std::string fault;
-    auto const where = parse_address(listen, std::nullopt, fault);
-    if (!where)
-        throw std::invalid_argument{"--listen " + fault};
-    client_probe const test{.listen = *where,
+    client_probe const test{.listen = parse_address("--listen", listen),
                             .seed = a.seed,
                             .connections = a.connections,
                             .seconds = a.seconds,

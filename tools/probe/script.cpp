@@ -1,9 +1,9 @@
 #include "tools/probe/script.hpp"
 
 #include "net/text_decoder.hpp"
+#include "tools/json/scalar_text.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <format>
 #include <stdexcept>
 
@@ -64,16 +64,13 @@ std::uint32_t number_in(std::string_view word, word_rule const& rule)
 {
     if (rule.max == 0 && word == rule.name)
         return 0;
-    auto const digits = word.substr(std::min(word.size(), rule.name.size() + 1));
-    std::uint32_t n = 0;
-    auto const [rest, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), n);
     if (rule.max == 0)
         throw std::invalid_argument{std::format("'{}' takes no number", rule.name)};
-    if (failed != std::errc{} || rest != digits.data() + digits.size() || n < rule.min
-        || n > rule.max)
+    auto const n = number<std::uint32_t>(word.substr(std::min(word.size(), rule.name.size() + 1)));
+    if (!n || *n < rule.min || *n > rule.max)
         throw std::invalid_argument{
             std::format("'{}' needs a number from {} to {}", word, rule.min, rule.max)};
-    return n;
+    return *n;
 }
 
 void add_word(script& to, std::string_view word)
