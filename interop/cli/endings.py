@@ -10,8 +10,9 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'probe'))
-from probe_harness import CLOSE, DETACH, DISPOSITION, END, FLOW, SLUICE, TRANSFER, TRUE, ZERO, WithNode, error, framed, relay
-from frame_relay import CutError  # probe_harness has put its folder on the path
+from probe_harness import (ATTACH, CLOSE, DETACH, DISPOSITION, END, FLOW, NULL, SLUICE, TRANSFER, TRUE, ZERO, WithNode, changed,
+                           described, error, framed, relay, uint)
+from frame_relay import CutError, Edit  # probe_harness has put its folder on the path
 
 
 def cut(frame):
@@ -20,6 +21,11 @@ def cut(frame):
 
 def cut_at_accept(frame):
     return cut(b'') if frame[8:11] == DISPOSITION else frame
+
+
+def with_state(state: bytes) -> Edit:
+    """Replaces the state of each disposition."""
+    return lambda frame: changed(frame, 4, state) if frame[8:11] == DISPOSITION else frame
 
 
 def down_from(performative):
@@ -91,6 +97,32 @@ class Endings(WithNode):
             return frame + framed(frame, CLOSE, error('amqp:internal-error', 'the disk has failed'))
         with relay(self.port, downstream=after(DISPOSITION, with_error)) as url:
             self.assertIn('the disk has failed', self.sluice('send', f'{url}/q', '-b', 'x', status=1).stderr)
+
+    def test_sending_fails_if_the_peer_settles_without_an_outcome(self) -> None:
+        states = {'none': NULL, 'received': described(b'\x00\x53\x23', uint(0), b'\x44'), 'foreign': described(b'\x00\x53\x7f')}
+        for name, state in states.items():
+            for body in ['-b', 'x'], ['-'], ['--input', 'json', '-'], ['--file', '-'], ['-b', 'x', '--timeout', '60']:
+                with self.subTest(name, body=body), relay(self.port, downstream=with_state(state)) as url:
+                    done = self.sluice('send', f'{url}/q', *body, '--json', stdin='{"value":1}\n', status=1)
+                    summary = json.loads(done.stdout)['summary']
+                    self.assertEqual((summary['unknown'], summary['settled']), (1, 0))
+                    self.assertIn('without accepting it', summary['problem'])
+                    self.assertEqual(summary.get('failed_lines'), '1' if '--file' not in body and '-' in body else None)
+        with relay(self.port, downstream=with_state(NULL)) as url:
+            self.assertIn('1 sent settled', self.sluice('send', f'{url}/q', '-b', 'x', '--settled').stderr)
+
+    def test_moving_and_measuring_fail_if_the_peer_settles_without_an_outcome(self) -> None:
+        self.sluice('send', f'{self.url}/from', '-b', 'x')
+        with relay(self.port, downstream=with_state(NULL)) as url:
+            summary = json.loads(self.sluice('move', f'{self.url}/from', f'{url}/to', '--json', status=1).stdout)['summary']
+            self.assertEqual((summary['moved'], summary['unknown'], summary['remaining']), (0, 1, 1))
+            self.assertIn('without accepting it', summary['problem'])
+            self.assertIn('without accepting it', self.sluice('bench', url, '--seconds', '0.2', '--rate', '50', status=1).stderr)
+
+    def test_sending_fails_if_a_peer_that_asks_for_presettled_messages_rejects_them(self) -> None:
+        reject = with_state(described(b'\x00\x53\x25'))
+        with relay(self.port, downstream=lambda f: changed(f, 3, b'\x50\x01') if f[8:11] == ATTACH else reject(f)) as url:
+            self.assertIn('1 rejected', self.sluice('send', f'{url}/q', '-b', 'x', status=1).stderr)
 
     def test_sending_presettled_messages_warns_if_they_are_lost_in_a_cut_at_the_end(self):
         def lose_messages(frame):
@@ -190,12 +222,21 @@ class Endings(WithNode):
                 self.assertTrue(summary['reconnects'] > 0 or not summary['source_confirmed'], summary)
                 self.assertEqual(done.returncode == 0, summary['source_confirmed'], summary)
 
-    def test_receiving_succeeds_if_the_peer_closes_after_the_last_settlement(self):
-        self.sluice('send', f'{self.url}/q', '-b', 'x')
+    def test_receiving_succeeds_if_the_peer_closes_after_the_last_settlement(self) -> None:
+        has_closed = threading.Event()
 
-        def close_instead(frame):
-            return framed(frame, CLOSE) if frame[8:11] in (DETACH, END) else frame
-        with relay(self.port, downstream=close_instead) as url:
+        def watch(frame: bytes) -> bytes:
+            if frame[8:11] == CLOSE:
+                has_closed.set()
+            return frame
+
+        def close_instead(frame: bytes) -> bytes:
+            if frame[8:11] not in (DETACH, END):
+                return frame
+            has_closed.wait(60)  # A close that precedes the command's own confirms no settlement, so it gets a warning.
+            return framed(frame, CLOSE)
+        self.sluice('send', f'{self.url}/q', '-b', 'x')
+        with relay(self.port, upstream=watch, downstream=close_instead) as url:
             self.assertNotIn('sluice recv:', self.sluice('recv', f'{url}/q', '-c', '1').stderr)
 
 

@@ -161,6 +161,24 @@ class RabbitMQ(Shell):
         self.finish(mover)
         self.assertEqual(len(set(self.values())), 2000)
 
+    def test_move_does_not_take_a_returned_twin_for_the_end_of_a_dead_connection(self) -> None:
+        node = everyday.Node()
+        self.addCleanup(node.kill)
+        self.sh("sluice rabbitmq declare $Q --type classic; (seq 500; seq 500) | sluice send $Q -")
+        self.sh("sluice recv $Q -c 1000 --ack release --format none")  # Each message now comes marked as a redelivery.
+        reading, writing = self.relay("R"), self.enterContext(moving.Relay(node.port))
+        writing.allow(0)
+        mover = self.start(f"exec sluice move $R 127.0.0.1:{writing.port}/q --reconnect --window 100")
+        self.assertTrue(writing.pass_only(3000))
+        self.assertTrue(any(b"waiting for the target" in line for line in mover.stderr))
+        reading.abandon()
+        self.sh("until sluice rabbitmq stat $Q | grep -q '2 consumers'; do sleep 0.1; done")
+        writing.allow(float("inf"))
+        self.assertTrue(any(b"waiting for the source" in line for line in mover.stderr))
+        reading.release()
+        self.finish(mover)
+        self.assertEqual(self.values(), [])
+
     def drain_across_an_unnoticed_cut(self, options=""):
         self.sh("sluice rabbitmq declare $Q; seq 20 | sluice send $Q -")
         relay = self.relay("R")

@@ -402,20 +402,29 @@ class Embedded(Shell):
             users.write_text(text, encoding=encoding)
             self.assertEqual(self.sh("sluice passwd users --list | cut -d' ' -f1"), b"me\n")
 
-    def test_messages_are_durable_unless_a_flag_a_dump_or_the_source_says_otherwise(self) -> None:
-        for line, expected in (
-            ("send $Q -b x", True),
-            ("send $Q -", True),
-            ("send $Q --file -", True),
-            ("send $Q -b x --settled --durable", True),
-            ("send $Q -b x --settled", False),
-            ("send $Q -b x --durable=false", False),
-            ("send $Q --file - --durable=false", False),
-            ("send $Q --input json -", False),
-            ("send $Q.from --input json -; sluice move $Q.from $Q", False),
-        ):
-            message = json.loads(self.sh(f"sluice {line}; sluice recv $Q -c 1 --format json", stdin=b'{"value": 1}'))
-            self.assertEqual(message.get("header", {}).get("durable", False), expected, line)
+    def test_messages_are_durable_unless_a_flag_or_their_header_says_otherwise(self) -> None:
+        def is_durable(line: str, **members: object) -> bool:
+            text = json.dumps({"value": 1, **members}).encode()
+            message = json.loads(self.sh(f"sluice {line}; sluice recv $Q -c 1 --format json", stdin=text))
+            return bool(message.get("header", {}).get("durable"))
+
+        for options in "-b x", "-", "--file -", "--input json -":
+            self.assertTrue(is_durable(f"send $Q {options}"), options)
+            self.assertTrue(is_durable(f"send $Q {options} --settled --durable"), options)
+            self.assertFalse(is_durable(f"send $Q {options} --settled"), options)
+            self.assertFalse(is_durable(f"send $Q {options} --durable=false"), options)
+        self.assertTrue(is_durable("send $Q --input json -", header={"priority": 7}, delivery_tag="AA=="))
+        self.assertFalse(is_durable("send $Q --input json -", header={"durable": False}))
+
+    def test_move_adds_no_header(self) -> None:
+        self.inject("005377 a10161")
+        self.assertNotIn("header", json.loads(self.sh("sluice move $Q $Q.to; sluice recv $Q.to -c 1 --format json")))
+
+    def test_a_plain_string_in_a_binary_field_is_sent_as_its_own_bytes(self) -> None:
+        lines = (json.dumps({"properties": {"user_id": name}, "value": 1}) for name in ("john", "guest", {"@binary": "AP8="}))
+        self.sh("sluice send $Q --input json -", stdin="\n".join(lines).encode())
+        self.assertEqual([base64.b64decode(m["properties"]["user_id"]["@binary"]) for m in self.drain()],
+                         [b"john", b"guest", b"\0\xff"])
 
     def test_a_password_does_not_stay_in_the_process_list(self) -> None:
         for arguments in "me:hush@$Q", "$Q -u me -p hush", "$Q -u me -phush", "$Q -u me --password=hush&hush", "$Q -u me --password hush":
@@ -556,10 +565,9 @@ class Embedded(Shell):
         self.assertEqual(before[0]["application_properties"], {"n": 5, "zip": "01234", "v": "1.10", "price": 2.5, "d": "NaN"})
         self.assertEqual(before[0]["types"]["application_properties"]["map"]["n"], "int")
         self.sh("sluice recv $Q --drain --json > dump; sluice send $Q --input json - < dump")
-        self.assertEqual(self.drain("--browse"), before)
-        self.drain()
-        self.sh("sluice send $Q --input json - --durable", stdin=json.dumps(before[0], indent=2).encode())
-        self.assertTrue(self.drain()[0]["header"]["durable"])
+        self.assertEqual(self.drain(), [{"header": {"durable": True}} | message for message in before])
+        self.sh("sluice send $Q --input json - --durable=false", stdin=json.dumps(before[0], indent=2).encode())
+        self.assertFalse(self.drain()[0]["header"]["durable"])
 
     def test_a_bad_dump_stops_at_its_line(self):
         dump = b'{"value":1}\n\n{"application_properties":{"list":[]}}\n{"value":3}\n'
@@ -1090,6 +1098,20 @@ class Embedded(Shell):
             self.assertEqual(self.move_across_a_cut(options)["moved"], expected)
             self.assertEqual(len(set(self.values())), expected)
 
+    def test_move_removes_an_expiry_time_that_has_passed(self) -> None:
+        self.node = Node("--queue", "q:dead_letter=dead,dead_letter_expired=true")
+        self.addCleanup(self.node.kill)
+        self.environment["Q"] = self.node.url("dead")
+        for _ in range(2):
+            self.inject(f"005373 c01209 {'40' * 8} 83 00000000000003e8 005377 a10161")  # expired in 1970
+        self.sh("sluice recv ${Q%dead}q --drain; sluice send $Q -b fresh --ttl 1h")
+        self.sh("sluice move $Q $Q.copy --copy", says="copied 3 to the target, 2 of them without their expiry time")
+        summary = json.loads(self.sh("sluice move $Q $Q.to --json"))["summary"]
+        self.assertEqual((summary["moved"], summary["expired"], summary["remaining"]), (3, 2, 0))
+        moved = [json.loads(line) for line in self.sh("sluice recv $Q.to --drain --format json").splitlines()]
+        self.assertEqual([(m["value"], m.get("properties"), "ttl" in m.get("header", {})) for m in moved],
+                         [("a", None, False), ("a", None, False), ("fresh", None, True)])
+
     def test_move_needs_few_round_trips_to_a_distant_source(self):
         node = Node("--container-id", "other")
         self.addCleanup(node.kill)
@@ -1248,30 +1270,22 @@ class RabbitMQ4(Shell):
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
         self.assertEqual(sorted(self.sh("sluice recv $Q -c 3").split()), [b"1", b"2", b"3"])
 
-    def test_move_passes_expired_messages_unless_their_expiry_is_reset(self):
+    def test_repeated_moves_delete_no_expired_message(self) -> None:
         node = Node()
         self.addCleanup(node.kill)
         self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
-        self.sh("sluice rabbitmq declare $Q --type quorum; sluice rabbitmq declare $Q.many --type quorum")
+        self.sh("sluice rabbitmq declare $Q --type quorum")
         soon = int(time.time() + 8)
-        lines = (json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
-                 for at in [soon * 1000] * 20 + [0, 4_000_000_000_000])
+        expiries = [soon * 1000] * 30 + [0, 4_000_000_000_000]
+        lines = (json.dumps({"value": n, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
+                 for n, at in enumerate(expiries))
         self.sh("sluice send $Q --input json -", stdin="\n".join(lines).encode())
-        old = json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": soon * 1000}}})
-        self.sh("sluice send $Q.many --input json -; seq 9 | sluice send $Q.many -", stdin=f"{old}\n".encode() * 100)
         time.sleep(max(soon - time.time(), 0))
-        batch = self.sh(f"sluice move $Q.many {node.url('batch')} --count 4 --json", 1)
-        self.assertEqual(json.loads(batch)["summary"]["expired"], 21)
-        self.assertIn(b"repeating this command deletes", batch)
-        target = node.url("q")
-        summary = json.loads(self.sh(f"sluice move $Q {target} --json", 1, "--reset-delivery-count"))["summary"]
-        self.assertEqual((summary["moved"], summary["expired"], summary["remaining"]), (2, 20, 20))
-        bridge = self.start(f"exec sluice move $Q {target} --follow --reconnect")
-        self.assertEqual(self.sh(f"sluice send $Q -b later; sluice recv {target} -c 3 -t 20"), b"1\n1\nlater\n")
-        bridge.terminate()
-        self.finish(bridge, 1, "moved 1 to the target, 20 expired")
-        self.sh(f"sluice move $Q {target} --reset-delivery-count", says="moved 20")
-        self.assertEqual(len(self.sh(f"sluice recv {target} --drain").split()), 20)
+        summaries = [json.loads(self.sh(f"sluice move $Q {node.url('q')} --json"))["summary"] for _ in range(23)]
+        self.assertEqual([(s["moved"], s["expired"]) for s in summaries], [(32, 30)] + [(0, 0)] * 22)
+        moved = map(json.loads, self.sh(f"sluice recv {node.url('q')} --drain --format json").splitlines())
+        self.assertEqual([(m["value"], m.get("properties", {}).get("absolute_expiry_time")) for m in moved],
+                         [*((n, None) for n in range(30)), (30, {"@timestamp": 0}), (31, {"@timestamp": expiries[-1]})])
 
     def test_sending_during_an_alarm_says_so_and_times_out(self):
         script = Path(__file__).resolve().parents[1] / "brokers/rabbitmq4/rabbitmq4"
@@ -1833,9 +1847,9 @@ class Restart(Shell):
 
     def test_a_sent_message_outlasts_a_restart(self) -> None:
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
-        self.sh("sluice send $Q -b kept")
+        self.sh("sluice send $Q -b kept; sluice send $Q --input json -", stdin=b'{"value":"also kept"}')
         control_broker("restart", "--port", os.environ["BROKER_PORT"])
-        self.assertEqual(self.values(), ["kept"])
+        self.assertEqual(self.values(), ["kept", "also kept"])
 
 
 if __name__ == "__main__":

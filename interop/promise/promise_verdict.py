@@ -4,12 +4,11 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from cells import DELIVERY_LIMIT
-from promise_cases import DISPATCHERS, MOVERS, PREFETCH, RETURNING, Case
+from promise_cases import DISPATCHERS, PREFETCH, RETURNING, Case
 
 # The limits of the promise
 LOOKAHEAD = 16  # messages that each worker of a consumer may fetch to find another group
 BEHIND_FAILED_GROUPS = 1024  # messages that a consumer may hold unseen
-EXPIRED_HELD = 21  # expired messages of a quorum queue that a `move` holds, if it moves none
 BRAKE_AFTER = 64  # failed first tries in a row
 BRAKED_REJECTIONS = 10  # in a second, for a handler that gives up at its second retry
 
@@ -63,8 +62,6 @@ def repeats(case: Case, history: History) -> int:
 
 def must_flow(case: Case, history: History) -> set[int]:
     """The good messages that no order keeps behind a poison message."""
-    if case.is_stale and case.way in MOVERS:  # They stay, because the target could drop them.
-        return set()
     good = owed(case, history) - case.bad()
     lanes = ['all'] * case.count if case.way in DISPATCHERS else case.group_ids() if case.way == 'consume' else []
     if case.failure != 'poison' or not lanes:
@@ -92,9 +89,6 @@ def dead_letters_max(case: Case, with_blanks: int) -> int:
     if not counts_returns(case):
         return 0
     allowed = with_blanks + with_blanks // 4 + 10
-    if case.is_stale and case.way == 'sluice-move':  # It holds expired messages until it ends.
-        stops_early = case.broker == 'rabbitmq4' and not case.reconnect  # Reconnecting cases have --follow.
-        allowed = max(allowed, EXPIRED_HELD if stops_early else case.count)
     if case.way == 'consume' and case.groups != 'none':
         allowed += (LOOKAHEAD + 1) * case.concurrency  # Each worker also has the message that it runs or asks for.
         allowed += BEHIND_FAILED_GROUPS if case.failure in ('outage', 'poison') else 0
@@ -122,7 +116,6 @@ def findings(case: Case, history: History, dead_with_blanks: int) -> list[str]:
     # Each worker may have been about to start, and a batch has two messages.
     if history.late_starts > case.concurrency + 1:
         found.append(f'{history.late_starts} handlers started after the connection was lost')
-    may_report_expired = case.way in MOVERS and (case.is_stale or case.perishable())
-    if errors := [error for error in history.errors if not (may_report_expired and error == 'exit status 1')]:
-        found.append(f'fails: {errors[0]}')
+    if history.errors:
+        found.append(f'fails: {history.errors[0]}')
     return found

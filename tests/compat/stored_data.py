@@ -20,13 +20,13 @@ def messages(dump):
 
 
 def check_dump(sluice):
-    """The dump can be sent, and is written again with the same keys and values."""
+    """The dump can be sent, and is written again with the same keys and values. Each message is then durable."""
     stored = (HERE / 'dump.jsonl').read_text()
     with node(sluice) as server:
         url = f'amqp://127.0.0.1:{server.port()}/dump'
         run(sluice, 'send', url, '--input', 'json', '-', stdin=stored)
         written = run(sluice, 'recv', url, '--drain', '--format', 'json')
-    assert messages(written) == messages(stored), written
+    assert messages(written) == [{'header': {'durable': True}} | message for message in messages(stored)], written
 
 
 def check_users(sluice, folder):

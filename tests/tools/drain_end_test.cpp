@@ -1,6 +1,6 @@
 // The promises of drain_end, against a generated broker that notices cuts late.
 #include "support/seed_range.hpp"
-#include "tools/messages/drain_end.hpp"
+#include "tools/common/drain_end.hpp"
 #include "tools/messages/source_inspector.hpp"
 
 #include <gtest/gtest.h>
@@ -9,6 +9,7 @@
 #include <random>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace sluice::tools::drain_end_test {
@@ -34,16 +35,21 @@ public:
         if (one_in(6)) {
             end_.on_message();
             troubled_since_.reset();
+            has_delivered_ = true;
         }
         auto const held_at_drain = cut_links();
         now_ += up_to(2s);
         source_report report;
         if (counts_)
             report = {.ready = 0, .other_consumers = neighbours_ + cut_links()};
-        if (now_ < trouble_until_)
-            report = one_in(2) ? source_report{.answered = false} : source_report{.ready = 1};
+        if (now_ < trouble_until_ && one_in(2))
+            report = {.answered = false};
+        else if (now_ < trouble_until_)
+            report.ready = 1;
+        auto const may_be_owned = report.answered && end_.has_cut_links();
         auto const result = end_.on_report(report, now_);
-        if (now_ < trouble_until_)
+        EXPECT_FALSE(result == ruling::empty && now_ < trouble_until_);
+        if (now_ < trouble_until_ && !may_be_owned)
             check_troubled(result);
         else
             check_clean(result, held_at_drain);
@@ -68,6 +74,8 @@ private:
         all_noticed_by_ = now_ + hold_time;
         end_.on_cut(now_);
         is_empty_due_ = false;
+        if (std::exchange(has_delivered_, false))
+            waits_since_.reset();
     }
 
     void check_troubled(ruling result)
@@ -105,6 +113,7 @@ private:
     std::optional<time_point> troubled_since_;
     std::optional<time_point> waits_since_;
     bool is_empty_due_ = true;
+    bool has_delivered_ = false;  // since the latest cut
 };
 
 TEST(DrainEnd, FindsAQueueEmptyOnlyIfNothingIsWithheldOrHeldByACutLink)
@@ -117,6 +126,15 @@ TEST(DrainEnd, FindsAQueueEmptyOnlyIfNothingIsWithheldOrHeldByACutLink)
         for (int step = 0; step < 60; ++step) seen.insert(queue.step());
     }
     EXPECT_TRUE(seeds.count < 500 || seen.size() == 5) << "a ruling does not occur";
+}
+
+TEST(DrainEnd, WaitsForACutLinkThatIsTheOnlyActiveConsumer)
+{
+    drain_end end{hold_time};
+    end.on_cut({});
+    for (auto const waited : {0s, 4s, 8s})
+        EXPECT_EQ(end.on_report({.ready = 5, .other_consumers = 1}, time_point{waited}),
+                  ruling::await_requeue);
 }
 
 /// RabbitMQ 3 counts no consumers. It announces 60 s, and drops a silent client after 360 s.

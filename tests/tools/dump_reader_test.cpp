@@ -131,6 +131,15 @@ TEST(Dump, AcceptsValuesAsOtherToolsRewriteThem)
                 == (message{value{value_list{5, nullptr, 7}}}));
 }
 
+TEST(Dump, TakesAPlainStringInABinaryFieldAsItsOwnBytes)
+{
+    bytes const john{std::byte{'j'}, std::byte{'o'}, std::byte{'h'}, std::byte{'n'}};
+    EXPECT_EQ(restored(R"({"properties":{"user_id":"john"}})").properties.user_id, john);
+    EXPECT_EQ(restored(R"({"properties":{"user_id":{"@binary":"am9obg=="}}})").properties.user_id,
+              john);
+    EXPECT_TRUE(restored(R"({"value":"john","types":{"value":"binary"}})") == message{value{john}});
+}
+
 TEST(Dump, RefusesWhatItCannotRestoreAndNamesTheCause)
 {
     for (auto const& [line, cause] : std::initializer_list<std::pair<std::string, char const*>>{
@@ -141,6 +150,8 @@ TEST(Dump, RefusesWhatItCannotRestoreAndNamesTheCause)
              {R"({"value":1,"data":""})", "only one of"},
              {R"({"value":1,"types":{"value":"huge"}})", "unknown type"},
              {R"({"value":99999999999999999999})", "not a valid ulong"},
+             {R"({"properties":{"user_id":1234}})", "user_id: expected a string, found a number"},
+             {R"({"value":{"@binary":true}})", "expected a string, found a boolean"},
              {R"({"data":"AA"})", "base64"},
              {R"({"data":"AAAA","types":{"data":[1,1]}})", "section sizes"},
              {R"({"data":"e30=","json":{"edited":1}})", "differs"},

@@ -6,6 +6,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 namespace sluice::tools::message_edits_test {
 namespace {
 
@@ -30,9 +32,15 @@ message redelivered()
 
 TEST(MoveEdits, ResettingTheDeliveryCountChangesNothingElse)
 {
-    auto content = encoded(redelivered());
+    auto const whole = encoded(redelivered());
+    message_view view;
+    ASSERT_FALSE(decode(bytes_view{whole}, view));
+    auto content = whole;
+    last_hop_filter{{}, {.delivery_counts = false}}.apply(content, whole, view);
     reset_delivery_count(content);
-    EXPECT_EQ(content, encoded(order()));
+    message edited;
+    ASSERT_FALSE(decode(content, edited));
+    EXPECT_EQ(encoded(edited), encoded(order()));
     content = encoded(message{"no header"});
     reset_delivery_count(content);
     EXPECT_EQ(content, encoded(message{"no header"}));
@@ -45,7 +53,25 @@ TEST(MoveEdits, RemovingTheExpiryChangesNothingElse)
     expired.properties.absolute_expiry_time = timestamp{1000};
     auto content = encoded(expired);
     remove_expiry(content);
-    EXPECT_EQ(content, encoded(order()));
+    message edited;
+    ASSERT_FALSE(decode(content, edited));
+    EXPECT_EQ(encoded(edited), encoded(order()));
+}
+
+TEST(MoveEdits, RemovingTheExpiryKeepsInvalidText)
+{
+    auto expired = order();
+    expired.message_annotations["x-origin"] = "~";
+    expired.properties.subject = "~";
+    expired.properties.absolute_expiry_time = timestamp{1000};
+    auto content = encoded(expired);
+    std::ranges::replace(content, std::byte{'~'}, std::byte{0xff});
+    remove_expiry(content);
+    std::ranges::replace(content, std::byte{0xff}, std::byte{'~'});
+    message edited;
+    ASSERT_FALSE(decode(content, edited));
+    expired.properties.absolute_expiry_time.reset();
+    EXPECT_EQ(encoded(edited), encoded(expired));
 }
 
 TEST(MoveEdits, OnlyAnExistingPropertyIsReplaced)
@@ -64,7 +90,7 @@ message after_hop(message m, std::string const& product = "", bool keeps_duplica
 {
     client::remote_open target;
     target.product = product;
-    last_hop_filter const filter{target, keeps_duplicate_id};
+    last_hop_filter const filter{target, {.duplicate_id = keeps_duplicate_id}};
     auto const whole = encoded(m);
     message_view view;
     EXPECT_FALSE(decode(bytes_view{whole}, view));
@@ -131,8 +157,9 @@ TEST(MoveEdits, AMalformedMessageIsNotChangedOrTrusted)
     EXPECT_FALSE(may_have_property(content, "missing"));
     content.pop_back();
     EXPECT_TRUE(may_have_property(content, "missing"));
-    EXPECT_THROW(reset_delivery_count(content), std::invalid_argument);
     EXPECT_THROW(replace_property(content, "id", "new"), std::invalid_argument);
+    content.resize(3);
+    EXPECT_THROW(remove_expiry(content), std::invalid_argument);
 }
 
 TEST(MoveEdits, ARedeliveryHasTheSameFingerprint)

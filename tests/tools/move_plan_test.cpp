@@ -9,6 +9,7 @@
 #include <functional>
 #include <map>
 #include <random>
+#include <set>
 #include <vector>
 
 namespace sluice::tools::move_plan_test {
@@ -29,7 +30,6 @@ struct scenario {
     counting counts = counting::exact;
     bool identical = false;
     bool has_twins = false;  // the second half of the queue repeats the first
-    bool marks_redeliveries = true;
     bool loops = false;
     ms loop_delay{0};
     bool withholds = false;  // another consumer is the active one
@@ -42,8 +42,6 @@ struct scenario {
     ms notice_delay{0};               // until the broker notices a cut
     std::size_t produced = 0;         // the last messages, which arrive during the move
     ms produce_interval{0};
-    std::set<std::size_t> expired{};
-    bool expire_on_their_way = false;
     ms round_trip{0};
 };
 
@@ -97,13 +95,7 @@ scenario generate(dice d)
     // A cut duplicates messages, and loop_guard needs this hint to end a long loop of duplicates.
     s.traits.has_target_name = s.loops && (s.identical || d.one_in(2) || !s.cuts.empty());
     s.traits.may_route_back = s.counts == counting::browsed && s.loop_delay == 0ms && d.one_in(2);
-    auto const expiring = s.identical ? 0u : d.pick({0u, 0u, 0u, 1u, 2u, 30u});
-    for (std::size_t id = 0; id < s.sizes.size(); ++id)
-        if (expiring != 0 && d.one_in(expiring))
-            s.expired.insert(id);
-    s.traits.limits_deliveries = !s.traits.keeps_messages && d.one_in(3);
     s.limits.doubles = !d.one_in(3);
-    s.marks_redeliveries = !d.one_in(3);
     return s;
 }
 
@@ -170,7 +162,6 @@ private:
     {
         for (; credit_ != 0 && !ready_.empty() && !s_.withholds; --credit_, ++sent_) {
             held_.insert(ready_.front());
-            deliveries_.insert(ready_.front());
             to_client([this, id = ready_.front()] { inbox_.push_back(id); });
             ready_.pop_front();
         }
@@ -224,15 +215,10 @@ private:
         EXPECT_LT(in_flight_++, s_.limits.window);
         bytes_ += s_.sizes[id];
         plan_.loops().on_taken(fingerprint(id));
-        auto ticket = plan_.on_delivery(s_.sizes[id], fingerprint(id),
-                                        s_.marks_redeliveries && deliveries_.count(id) > 1, time());
-        ticket.is_old = s_.expired.contains(id) && !s_.expire_on_their_way;
+        auto const ticket = plan_.on_delivery(s_.sizes[id], fingerprint(id), time());
         auto const on_outcome = [this, id, ticket, link = link_] {
             --in_flight_;
             bytes_ -= s_.sizes[id];
-            if (s_.expired.contains(id))
-                return plan_.on_outcome(ticket, send_result::expired, time(),
-                                        [&] { return accept(id, link); });
             auto const failure = id % 2 == 0 ? send_result::refused : send_result::unknown;
             if (id != s_.refused)
                 target_.insert(id);
@@ -244,10 +230,7 @@ private:
                     dispatch();
                 });
         };
-        if (s_.expired.contains(id))
-            on_outcome();
-        else
-            events_.emplace(now_ + s_.target_delay, on_outcome);
+        events_.emplace(now_ + s_.target_delay, on_outcome);
         if (std::ranges::count(s_.cuts, ticket.number) != 0)
             cut();
     }
@@ -315,7 +298,6 @@ private:
     std::multimap<ms, step> events_;
     std::deque<std::size_t> ready_;
     std::multiset<std::size_t> held_;
-    std::multiset<std::size_t> deliveries_;
     std::deque<std::size_t> inbox_;
     std::set<std::size_t> target_;
     std::uint64_t credit_ = 0;
@@ -337,14 +319,8 @@ bool must_succeed(scenario const& s)
     auto const hides_its_end =
         s.loops && s.counts == counting::browsed
         && (s.sizes.size() >= page || !s.cuts.empty() || s.traits.may_route_back);
-    if (s.traits.limits_deliveries && s.expired.size() > move_plan::old_max)
-        return false;
-    std::size_t held = 0;
-    for (auto const id : s.expired) held += s.sizes[id] + move_plan::delivery_bytes;
-    return !hides_its_end && held <= move_plan::expired_bytes_max && !s.refused && !s.withholds
-           && !s.limits.timeout
-           && (!s.limits.count
-               || (*s.limits.count <= s.sizes.size() - s.expired.size() && is_countable));
+    return !hides_its_end && !s.refused && !s.withholds && !s.limits.timeout
+           && (!s.limits.count || (*s.limits.count <= s.sizes.size() && is_countable));
 }
 
 TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
@@ -360,22 +336,17 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
         if (w.plan().verdict() == move_verdict::complete) {
             EXPECT_GE(w.stored(), s.limits.count.value_or(s.sizes.size()));
             EXPECT_FALSE(s.loops && s.traits.may_route_back && !s.sizes.empty());
-            EXPECT_FALSE(s.traits.limits_deliveries && w.plan().totals().expired != 0);
-        } else if (w.plan().verdict() == move_verdict::left_expired) {
-            EXPECT_FALSE(s.expired.empty());
-            EXPECT_GE(w.stored(), s.limits.count.value_or(s.sizes.size() - s.expired.size()));
         } else {
             EXPECT_FALSE(must_succeed(s)) << static_cast<int>(*w.plan().verdict());
         }
         if (s.limits.count && s.cuts.empty()) {
-            EXPECT_LE(w.deliveries(), *s.limits.count + s.expired.size());
+            EXPECT_LE(w.deliveries(), *s.limits.count);
         }
         if (s.loops && s.cuts.empty() && s.sizes.size() < page) {
-            auto const passes = s.expired.empty() ? 3u : 4u;
-            EXPECT_LE(w.deliveries(), (s.traits.may_route_back ? passes : 1u) * s.sizes.size());
+            EXPECT_LE(w.deliveries(), (s.traits.may_route_back ? 3u : 1u) * s.sizes.size());
         }
         if (s.limits.doubles && !s.loops && s.cuts.empty()) {
-            EXPECT_LE(w.deliveries(), 2 * (w.stored() + w.plan().totals().expired) + 1);
+            EXPECT_LE(w.deliveries(), 2 * w.stored() + 1);
         }
         if (!s.identical && !s.loops) {
             EXPECT_LE(w.plan().totals().moved, w.stored());
@@ -384,7 +355,7 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
     EXPECT_TRUE(seeds.count < 1000 || seen.size() >= 7) << "too few kinds of ending occur";
 }
 
-TEST(MovePlan, DoesNotTakeATwinForTheRedeliveryThatEndsACutLink)
+TEST(MovePlan, WaitsForACutLinkWhateverMessagesComeMeanwhile)
 {
     auto const seeds = test::seeds_from_environment(300);
     for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
@@ -394,7 +365,6 @@ TEST(MovePlan, DoesNotTakeATwinForTheRedeliveryThatEndsACutLink)
                        .sizes = std::vector<std::size_t>(count, 100),
                        .counts = d.pick({counting::exact, counting::none}),
                        .has_twins = true,
-                       .marks_redeliveries = d.one_in(2),
                        .cuts = {1 + d.below(count)},
                        .notice_delay = 6s}};
         EXPECT_EQ(w.plan().verdict(), move_verdict::complete) << "SLUICE_SEED=" << seed;
@@ -402,33 +372,28 @@ TEST(MovePlan, DoesNotTakeATwinForTheRedeliveryThatEndsACutLink)
     }
 }
 
-TEST(MovePlan, PassesExpiredMessagesInFewRoundTripsAndHoldsOnlySoMany)
+TEST(MovePlan, CountsOnlyTheExpiredMessagesThatTheTargetHasStored)
 {
-    scenario s{.sizes = std::vector<std::size_t>(1001, 100), .round_trip = 400ms};
-    for (std::size_t id = 0; id < 1000; ++id) s.expired.insert(id);
-    world const small{s};
-    EXPECT_EQ(small.stored(), 1u);
-    EXPECT_EQ(small.plan().totals().expired, 1000u);
-    EXPECT_LT(small.took(), 20 * s.round_trip);
-
-    s.sizes.assign(1001, move_plan::expired_bytes_max / 100);
-    world const large{s};
-    EXPECT_EQ(large.plan().verdict(), move_verdict::too_many_expired);
-    EXPECT_EQ(large.plan().totals().expired, 100u);
+    move_plan plan{{}, {}, {}};
+    for (auto const& [has_expired, result] : {std::pair{true, send_result::stored},
+                                              {false, send_result::stored},
+                                              {true, send_result::refused}}) {
+        auto ticket = plan.on_delivery(1, 1, {});
+        ticket.has_expired = has_expired;
+        plan.on_outcome(ticket, result, {}, [] { return true; });
+    }
+    EXPECT_EQ(plan.totals().moved, 2u);
+    EXPECT_EQ(plan.totals().expired, 1u);
 }
 
-TEST(MovePlan, HoldsFewOldExpiredMessagesWhereEachReturnCounts)
+TEST(MovePlan, DoesNotWaitForACutLinkOfATopic)
 {
-    scenario s{.traits = {.limits_deliveries = true}, .sizes = std::vector<std::size_t>(600, 100)};
-    for (std::size_t id = 0; id < 500; ++id) s.expired.insert(id);
-    world const old{s};
-    EXPECT_EQ(old.plan().verdict(), move_verdict::too_many_expired);
-    EXPECT_EQ(old.deliveries(), move_plan::old_max + 1);
-
-    s.expire_on_their_way = true;
-    world const expiring{s};
-    EXPECT_EQ(expiring.plan().verdict(), move_verdict::left_expired);
-    EXPECT_EQ(expiring.stored(), 100u);
+    world const w{{.traits = {.is_topic = true, .reconnects = true},
+                   .sizes = std::vector<std::size_t>(10, 100),
+                   .counts = counting::none,
+                   .cuts = {5}}};
+    EXPECT_EQ(w.plan().verdict(), move_verdict::complete);
+    EXPECT_LT(w.took(), 5s);
 }
 
 TEST(MovePlan, DoesNotTakeAProducerOfIdenticalMessagesForARouteBack)
@@ -493,7 +458,7 @@ TEST(MovePlan, FailsIfTheSourceNeverAnswers)
 TEST(MovePlan, AnInterruptedFollowSucceedsUnlessAMessageInFlightFails)
 {
     move_plan plan{{.until_empty = false}, {}, {}};
-    auto const ticket = plan.on_delivery(1, 1, false, {});
+    auto const ticket = plan.on_delivery(1, 1, {});
     plan.on_interrupt();
     EXPECT_EQ(plan.verdict(), move_verdict::complete);
     plan.on_outcome(ticket, send_result::refused, {}, [] { return true; });

@@ -1,6 +1,5 @@
-// The promises of unconfirmed_output, pipe_progress and output_window, against a generated reader.
+// The promises of unconfirmed_output and pipe_progress, against a generated reader.
 #include "support/seed_range.hpp"
-#include "tools/messages/output_window.hpp"
 #include "tools/messages/pipe_progress.hpp"
 #include "tools/messages/reader_watch.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
@@ -152,37 +151,6 @@ TEST(ReaderWatch, GivesUpOnlyOnAReaderThatNeverReadsOrThatPausesAfterASignal)
         }
     }
     EXPECT_EQ(reader_watch{}.first_read_max(), 30s);
-}
-
-TEST(OutputWindow, NeverExceedsTheConfirmedMessagesByMoreThanOne)
-{
-    auto const seeds = test::seeds_from_environment(200);
-    for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
-        SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
-        std::mt19937_64 random{seed};
-        output_window window;
-        output_window::time_point now{};
-        for (std::uint64_t step = 0, confirmed = 0; step < 100; ++step) {
-            ASSERT_GE(window.size(), 1U);
-            ASSERT_LE(window.size(), confirmed + 1);
-            auto const count = 1 + random() % window.size();
-            now += std::chrono::milliseconds{random() % 1500};
-            window.on_confirmed(count, now);
-            confirmed += count;
-        }
-    }
-}
-
-TEST(OutputWindow, GrowsWithAFastOutputAndShrinksWithASlowOne)
-{
-    output_window window;
-    output_window::time_point now{};
-    for (int round = 0; round < 20; ++round) {
-        EXPECT_EQ(window.size(), std::min(std::uint64_t{1} << round, output_window::size_max));
-        window.on_confirmed(window.size(), now += 10ms);
-    }
-    for (int message = 0; message < 30; ++message) window.on_confirmed(1, now += 100ms);
-    EXPECT_LE(window.size(), 21U);
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
+#include "tools/common/send_result.hpp"
 #include "tools/common/send_window.hpp"
 #include "tools/platform/platform.hpp"
 
@@ -196,8 +197,8 @@ private:
                                std::lock_guard const lock{mutex_};
                                ++outcomes_;
                                accepted_ += !ec && o.accepted() ? 1 : 0;
-                               if (problem_.empty() && (ec || (!o.accepted() && !s_.settled)))
-                                   problem_ = ec ? ec.message() : o.to_string();
+                               if (problem_.empty() && (ec || !s_.settled))
+                                   problem_ = ec ? ec.message() : fault_in(o);
                            }
                            pump();
                        });

@@ -2,27 +2,28 @@
 #include "tools/common/send_window.hpp"
 
 #include "tools/common/broker_advice.hpp"
+#include "tools/common/send_result.hpp"
 
 namespace sluice::tools {
 
-void send_totals::count(client::outcome const& o)
+void send_totals::count(client::outcome const& o, bool is_presettled)
 {
-    using client::outcome_kind;
     possible_duplicates += o.possible_duplicate() ? 1u : 0u;
-    switch (o.kind()) {
-    case outcome_kind::accepted: ++accepted; return;
-    case outcome_kind::rejected: ++rejected; break;
-    case outcome_kind::released: ++released; break;
-    case outcome_kind::modified: ++modified; break;
-    default: ++settled; return;
+    auto const result = result_of({}, o);
+    if (result == send_result::stored || (is_presettled && result == send_result::unknown)) {
+        ++(result == send_result::stored ? accepted : settled);
+        return;
     }
+    ++(o.rejected() ? rejected : o.released() ? released : o.modified() ? modified : unknown);
     if (problem.empty())
-        problem = "the first that was not accepted was " + o.to_string();
+        problem = result == send_result::refused
+                      ? "the first that was not accepted was " + o.to_string()
+                      : fault_in(o) + "; if it never states an outcome, give --settled";
 }
 
 void send_totals::count(client::error_code const& why, std::string const& text)
 {
-    ++(why == make_error_code(error::outcome_unknown) ? unknown : not_sent);
+    ++(result_of(why) == send_result::unknown ? unknown : not_sent);
     if (problem.empty())
         problem = text;
 }
@@ -38,7 +39,8 @@ void send_window::send(client::sender const& to, bytes message, client::send_opt
         bytes_ += size;
         limits_.on_queued(index, {in_flight(), bytes_}, now_);
     }
-    auto count = [this, to, size, lines, index](client::error_code ec, client::outcome const& o) {
+    auto count = [this, to, size, lines, index, is_presettled = options.settled](
+                     client::error_code ec, client::outcome const& o) {
         std::lock_guard const lock{mutex_};
         bytes_ -= size;
         limits_.on_outcome(index, now_);
@@ -54,7 +56,7 @@ void send_window::send(client::sender const& to, bytes message, client::send_opt
             totals_.count(ec, why && !why->text.empty() ? why->text : ec.message());
             broken_ = true;
         } else {
-            totals_.count(o);
+            totals_.count(o, is_presettled);
         }
         if (lines.first != 0 && good == totals_.accepted + totals_.settled)
             failed_lines_.add(lines.first, lines.last);
@@ -65,11 +67,11 @@ void send_window::send(client::sender const& to, bytes message, client::send_opt
                   std::move(count));
 }
 
-void send_window::add(client::outcome const& o)
+void send_window::add(client::outcome const& o, bool is_presettled)
 {
     std::lock_guard const lock{mutex_};
     ++totals_.sent;
-    totals_.count(o);
+    totals_.count(o, is_presettled);
 }
 
 void send_window::add(client::error_code const& why, std::string const& text, input_lines lines)

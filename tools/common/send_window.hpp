@@ -17,7 +17,7 @@ namespace sluice::tools {
 struct send_totals {
     std::uint64_t sent = 0;  ///< given to the library; the sum of all below once all is over
     std::uint64_t accepted = 0;
-    std::uint64_t settled = 0;  ///< sent settled, or settled by the peer without an outcome
+    std::uint64_t settled = 0;  ///< sent presettled
     std::uint64_t rejected = 0;
     std::uint64_t released = 0;
     std::uint64_t modified = 0;
@@ -33,7 +33,7 @@ struct send_totals {
     }
     bool all_good() const noexcept { return accepted + settled == sent; }
 
-    void count(client::outcome const& o);
+    void count(client::outcome const& o, bool is_presettled);
     /// A send that ended without an outcome.
     void count(client::error_code const& why, std::string const& text);
 };
@@ -65,7 +65,7 @@ public:
     void send(client::sender const& to, bytes message, client::send_options options,
               input_lines lines);
     /// A message whose outcome is known already.
-    void add(client::outcome const& o);
+    void add(client::outcome const& o, bool is_presettled);
     void add(client::error_code const& why, std::string const& text, input_lines lines = {});
 
     /// Waits at most `patience` for room. @returns whether there is some

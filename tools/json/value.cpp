@@ -6,6 +6,8 @@
 #include <bit>
 #include <format>
 #include <map>
+#include <ranges>
+#include <span>
 
 namespace sluice::tools {
 namespace {
@@ -126,7 +128,9 @@ std::optional<value> read_tagged(json_tree const& member, json_tree const& hint)
         return value_from_json(member, member.text.size() <= 8    ? value_type::decimal32
                                        : member.text.size() <= 16 ? value_type::decimal64
                                                                   : value_type::decimal128);
-    for (auto const* const known : {"@binary", "@symbol", "@timestamp", "@uuid", "@char"})
+    if (tag == "@binary")
+        return value{parse_base64(require_kind(member, json_kind::string).text)};
+    for (auto const* const known : {"@symbol", "@timestamp", "@uuid", "@char"})
         if (tag == known)
             return value_from_json(member, *type_named(tag.substr(1)));
     return std::nullopt;
@@ -147,6 +151,9 @@ json_tree const& require_kind(json_tree const& json, json_tree::kind kind)
 
 value value_from_json(json_tree const& json, value_type type)
 {
+    if (type == value_type::binary && json.is != json_kind::object)
+        return std::as_bytes(std::span{require_kind(json, json_kind::string).text})
+               | std::ranges::to<bytes>();
     // Some tools write every number with a fraction.
     if (json.is == json_kind::number && json.text.ends_with(".0") && type != value_type::string)
         return parse_scalar(type, std::string_view{json.text}.substr(0, json.text.size() - 2));

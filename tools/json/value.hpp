@@ -15,7 +15,8 @@ namespace sluice::tools {
 value value_from_json(json_tree const& json, json_tree const& hint,
                       value_type usual_key = value_type::string);
 
-/// A value whose type is known, written with or without its tag.
+/// A value whose type is known, written with or without its tag. A binary without its tag is the
+/// bytes of a string.
 value value_from_json(json_tree const& json, value_type type);
 
 /// @throws std::invalid_argument unless `json` is of that kind

@@ -11,15 +11,20 @@
 
 namespace sluice::tools {
 
+int open_to_read(std::string const& name)
+{
+    auto const descriptor = platform::open_file(name, platform::open_mode::read);
+    if (descriptor < 0)
+        throw std::system_error{errno, std::generic_category(), "cannot read " + name};
+    return descriptor;
+}
+
 body_file::body_file(std::string name) : name_{std::move(name)}
 {
-    if (name_ == "-") {
+    if (name_ == "-")
         name_ = "standard input";
-    } else {
-        source_ = opened_.descriptor = platform::open_file(name_, platform::open_mode::read);
-        if (source_ < 0)
-            throw std::system_error{errno, std::generic_category(), "cannot read " + name_};
-    }
+    else
+        source_ = opened_.descriptor = open_to_read(name_);
     if (auto const about = platform::status_of(source_);
         about && about->type == platform::file_type::directory)
         throw std::invalid_argument{"cannot send " + name_ + ": it is a directory"};

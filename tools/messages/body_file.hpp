@@ -10,6 +10,9 @@
 
 namespace sluice::tools {
 
+/// @returns a descriptor @throws std::system_error that names the file
+int open_to_read(std::string const& name);
+
 /// A body that is read in parts. Some clients keep only one data section of a message, and a
 /// section starts with its size, so a pipe is spooled to learn that size. Not thread-safe.
 class body_file {

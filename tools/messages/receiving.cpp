@@ -5,6 +5,7 @@
 #include "codec/lenient_decoding.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
+#include "tools/common/growing_window.hpp"
 #include "tools/common/interrupt.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
@@ -13,7 +14,6 @@
 #include "tools/common/terminal.hpp"
 #include "tools/json/text.hpp"
 #include "tools/messages/output_stream.hpp"
-#include "tools/messages/output_window.hpp"
 #include "tools/messages/received_file.hpp"
 #include "tools/messages/recv_source.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
@@ -41,6 +41,7 @@ using clock = std::chrono::steady_clock;
 
 /// A pause that ends a batch. The broker may be waiting for the batch's settlements.
 constexpr auto batch_pause = 2ms;
+constexpr std::uint64_t window_max = 65'536;
 /// The shortest --timeout of a drain, whose confirmation can take that long.
 constexpr auto drain_timeout_min = drain_end::withheld_for_max + 2s;
 
@@ -303,9 +304,8 @@ private:
     {
         if (!removes())
             return credit_;
-        auto const size = window_.size();
-        auto const room = size - std::min<std::uint64_t>(size, unconfirmed_.size());
-        return std::min<std::uint64_t>(room, s_.credit.value_or(UINT32_MAX));
+        return std::min<std::uint64_t>(window_.room(unconfirmed_.size()),
+                                       s_.credit.value_or(UINT32_MAX));
     }
 
     /// @returns false if no message can come until the output has confirmed some
@@ -494,7 +494,8 @@ private:
         settlements_.await_confirmations(stop_->token());
         settled_at_ = clock::now();
         last_offset_ = stream_offset(last.body());
-        window_.on_confirmed(before - unconfirmed_.size(), now);
+        window_.forget_old(now);
+        window_.on_confirmed(before - unconfirmed_.size());
     }
 
     /// @param pause how long to wait for the reader of a pipe, if it is behind
@@ -653,7 +654,7 @@ private:
     bool const adaptive_ = !removes() && !s_.credit && !streamed()
                            && (!s_.count || (*s_.count > credit_ && !s_.drain));
     client::detail::credit_renewal renewal_;
-    output_window window_;     // limits the credit of a run that removes messages
+    growing_window window_{window_max};  // limits the credit of a run that removes messages
     std::jthread exit_watch_;  // outlives out_, whose destructor waits for the reader
     terminal out_{stdout, stderr, terminal::when_full::wait};
     std::optional<output_stream> output_;

@@ -29,31 +29,15 @@ recv_source::recv_source(recv_settings const& s, link to, client::receiver const
       is_named_topic_{reads_topic(to_.connection, to_.address, s.peer.capabilities, opened)},
       outages_{to_.connection},
       end_{hold_time_of(broker_)},
-      inspector_{inspected()}
+      inspector_{{.connection = to_.connection,
+                  .address = to_.address,
+                  .capabilities = s.peer.capabilities,
+                  .selection = s.selection,
+                  .can_peek = needs_peek(broker_)
+                              || (!s.selection.selector.empty() && is_sluice_node(broker_)),
+                  .can_list = is_inspectable(0),
+                  .is_interrupted = to_.is_interrupted}}
 {
-}
-
-source_inspector::source recv_source::inspected()
-{
-    auto open_browser = [this](source_inspector::view which, std::string const&) {
-        auto browsing =
-            which == source_inspector::view::unfiltered ? source_selection{} : s_.selection;
-        browsing.browse = true;
-        client::receiver_options o;
-        o.credit_window = 0;
-        o.source.capabilities = s_.peer.capabilities;
-        return to_.connection.begin().open_receiver(
-            to_.address, browsing.apply(std::move(o), to_.connection, to_.address));
-    };
-    auto const is_filtered = !s_.selection.selector.empty();
-    return {.connection = to_.connection,
-            .address = to_.address,
-            .is_browsed = s_.selection.browse,
-            .can_peek = needs_peek(broker_) || (is_filtered && is_sluice_node(broker_)),
-            .can_list = is_inspectable(0),
-            .is_filtered = is_filtered,
-            .open_browser = open_browser,
-            .is_interrupted = to_.is_interrupted};
 }
 
 bool recv_source::is_any_topic() const

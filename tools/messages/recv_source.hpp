@@ -1,8 +1,8 @@
 // What `sluice recv` finds out about its source: its kind, its outages, and what is left in it.
 #pragma once
 
+#include "tools/common/drain_end.hpp"
 #include "tools/common/outage_watch.hpp"
-#include "tools/messages/drain_end.hpp"
 #include "tools/messages/receiving.hpp"
 #include "tools/messages/source_inspector.hpp"
 
@@ -47,7 +47,6 @@ public:
     std::string problem_at_timeout();
 
 private:
-    source_inspector::source inspected();
     void review_cuts();
     std::string explain_withheld(source_report const& report, std::size_t held) const;
 

@@ -79,27 +79,20 @@ void choose_body(send_arguments& s)
 
 void fill_sections(send_arguments const& s, outgoing_sections& to)
 {
-    auto const set = [](auto& field, std::string const& text) {
-        if (!text.empty())
-            field = std::decay_t<decltype(*field)>{text};
-    };
-    set(to.properties.subject, s.subject);
-    set(to.properties.to, s.to);
-    set(to.properties.reply_to, s.reply_to);
-    set(to.properties.content_type, s.content_type);
-    set(to.properties.group_id, s.group);
-    for (auto const& [option, text] :
-         std::initializer_list<std::pair<char const*, std::string const&>>{
-             {"--subject", s.subject},
-             {"--to", s.to},
-             {"--reply-to", s.reply_to},
-             {"--group-id", s.group},
-             {"--correlation-id", s.correlation_id},
-             {"--message-id", to.message_id}})
+    auto const set = [](char const* option, auto& field, std::string const& text) {
         check_string(option, text);
+        if (!text.empty())
+            field = text;
+    };
+    set("--subject", to.properties.subject, s.subject);
+    set("--to", to.properties.to, s.to);
+    set("--reply-to", to.properties.reply_to, s.reply_to);
+    set("--group-id", to.properties.group_id, s.group);
+    set("--correlation-id", to.properties.correlation_id, s.correlation_id);
+    check_string("--message-id", to.message_id);
     check_symbol("--content-type", s.content_type);
-    if (!s.correlation_id.empty())
-        to.properties.correlation_id = s.correlation_id;
+    if (!s.content_type.empty())
+        to.properties.content_type = symbol_string{s.content_type};
     to.head.ttl = s.ttl;
     to.head.priority = s.priority;
     for (auto const& p : s.properties) to.application_properties.push_back(parse_property(p));
@@ -181,7 +174,7 @@ void add_message_options(CLI::App& app, send_arguments& s)
     app.add_flag_function(
            "--durable", [&s](std::int64_t count) { s.sections.head.durable = count > 0; },
            "ask the broker to keep the message across a restart. This is the default, except with "
-           "--settled and for a dump; --durable=false turns it off")
+           "--settled; --durable=false turns it off")
         ->group(group);
     add("--ttl", s.ttl,
         "time to live, with a unit: 500ms, 30s, 1h. 0 expires at once (default: no limit)");

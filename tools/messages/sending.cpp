@@ -22,7 +22,6 @@
 #include <sluice/codec/data_section.hpp>
 
 #include <algorithm>
-#include <cerrno>
 #include <cmath>
 #include <filesystem>
 #include <format>
@@ -46,30 +45,6 @@ std::string text_of(client::failure_ptr const& why, std::string const& otherwise
     return why && !why->text.empty() ? why->text : otherwise;
 }
 
-/// Standard input, or a file that is open while this object exists.
-class line_source {
-public:
-    explicit line_source(std::string const& file)
-        : descriptor_{file.empty() ? platform::standard_input
-                                   : platform::open_file(file, platform::open_mode::read)}
-    {
-        if (descriptor_ < 0)
-            throw std::system_error{errno, std::generic_category(), "cannot read " + file};
-    }
-    ~line_source()
-    {
-        if (descriptor_ != platform::standard_input)
-            platform::close_file(descriptor_);
-    }
-    line_source(line_source const&) = delete;
-    line_source& operator=(line_source const&) = delete;
-
-    int descriptor() const noexcept { return descriptor_; }
-
-private:
-    int descriptor_;
-};
-
 struct file_attempts {
     clock::time_point began = clock::now();
     unsigned failed = 0;
@@ -82,6 +57,8 @@ public:
 
     int execute()
     {
+        if (!s_.lines_file.empty())
+            input_.descriptor = open_to_read(s_.lines_file);
         auto const target = s_.peer.target();
         if (s_.origin == body_origin::file)
             file_.emplace(s_.text);  // before the wait for the broker
@@ -95,7 +72,7 @@ public:
         blocked_changes_.emplace(connection_.blocked());
         auto const address = s_.peer.address_on(connection_, target);
         note(native_consumer_warning(connection_.remote()));
-        last_hop_ = {connection_.remote(), false};
+        last_hop_ = {connection_.remote(), {}};
         release_cause_ = cause_of_release(connection_.remote(), address);
         joins_parts_ = profile_of(connection_.remote()).stores_whole_messages;
         client::sender_options options;
@@ -104,8 +81,6 @@ public:
         options.name = s_.peer.link_name;
         options.target.capabilities = s_.peer.capabilities;
         options.require_accepted = false;
-        if (s_.dump)  // Each message keeps its header.
-            options.durable = false;
         sender_ = connection_.open_sender(address, options);
         if (auto const why = check_routing(s_.peer, *container_, connection_.remote(), sender_);
             !why.empty() && !is_topic(address, s_.peer.capabilities))
@@ -209,7 +184,8 @@ private:
                              .remedy = s_.dump ? "" : ", or give --raw-lines to send bytes"};
         if (s_.dump)
             options.line_max = dump_reader::object_max;
-        line_reader lines{input_.descriptor(), *stop_, options};
+        auto const input = s_.lines_file.empty() ? platform::standard_input : input_.descriptor;
+        line_reader lines{input, *stop_, options};
         dump_reader dump;
         try {
             for (std::string line; wants_more() && next_line(lines, line);) {
@@ -240,8 +216,7 @@ private:
             throw std::invalid_argument{*violation + " (--no-validate sends it anyway)"};
         if (m.content == message{})
             m.content.body = value{};  // a transfer needs at least one section
-        auto const now = timestamp::from(std::chrono::system_clock::now());
-        if (auto& expiry = m.content.properties.absolute_expiry_time; has_expired(expiry, now)) {
+        if (auto& expiry = m.content.properties.absolute_expiry_time; has_expired(expiry)) {
             if (!s_.sections.head.ttl)
                 return skip_expired();
             expiry.reset();
@@ -426,7 +401,7 @@ private:
             auto outcome = stream->finish();
             outcome.set_possible_duplicate(outcome.possible_duplicate()
                                            || attempts.may_have_arrived);
-            window_.add(outcome);
+            window_.add(outcome, s_.settled);
         } catch (boost::system::system_error const& e) {
             client::error_code const unknown = make_error_code(error::outcome_unknown);
             attempts.may_have_arrived |= e.code() == unknown;
@@ -595,7 +570,7 @@ private:
                 text += std::format("{}{} {}", std::exchange(separator, ", "), grouped(n), what);
         };
         part(t.accepted, "accepted");
-        part(t.settled, s_.settled ? "sent settled" : "settled without an outcome");
+        part(t.settled, "sent settled");
         part(t.rejected, "rejected");
         part(t.released, "released");
         part(t.modified, "modified");
@@ -616,7 +591,7 @@ private:
 
     send_settings const& s_;
     terminal out_{stdout, stderr, terminal::when_full::wait};
-    line_source input_{s_.lines_file};
+    platform::file_guard input_;  // of --input FILE
     std::optional<body_file> file_;
     outgoing_encoder encoder_;
     send_window window_;

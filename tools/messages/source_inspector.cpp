@@ -7,7 +7,6 @@
 #include "tools/common/plain_text.hpp"
 #include "tools/common/queue_lookup.hpp"
 #include "tools/messages/browse_check.hpp"
-#include "tools/messages/source_selection.hpp"
 
 #include <sluice/codec/messaging.hpp>
 
@@ -106,7 +105,7 @@ void source_inspector::on_taken(bytes_view encoded_message)
 {
     if (++taken_ == 1 && may_keep_taken_)
         first_taken_ = listing_fingerprint(encoded_message);
-    if (!source_.is_browsed || !may_rewind_)
+    if (!source_.selection.browse || !may_rewind_)
         return;
     taken_rewinds_.on_message(priority_of(encoded_message));
     refuse_rewind(taken_rewinds_);
@@ -136,9 +135,9 @@ source_report source_inspector::report(bool must_count)
     if (!must_count || !out.answered || out.ready || (!is_required && !source_.can_list))
         return out;
     try {
-        return is_stream            ? count(view::stream)
-               : source_.is_browsed ? count(view::selected)
-                                    : list();
+        return is_stream                  ? count(view::stream)
+               : source_.selection.browse ? count(view::selected)
+                                          : list();
     } catch (boost::system::system_error const& e) {
         if (is_refusal(e) && is_stream)
             throw;
@@ -155,19 +154,19 @@ bool source_inspector::may_hide_messages() const
 try {
     if (!reads_only_first_page(source_.connection))
         return false;
-    if (!source_.is_filtered)
-        return source_.is_browsed && taken_ == browser_page;
-    if (!source_.is_browsed && !source_.can_list)
+    if (source_.selection.selector.empty())
+        return source_.selection.browse && taken_ == browser_page;
+    if (!source_.selection.browse && !source_.can_list)
         return false;
     std::uint64_t length = 0;
     std::size_t size = 0;
     auto const is_whole = browse(
-        view::unfiltered, {.messages = source_.is_browsed ? browser_page + 1 : selector_page},
+        view::unfiltered, {.messages = source_.selection.browse ? browser_page + 1 : selector_page},
         [&](client::delivery const& d) {
             ++length;
             size += d.body().size();
         });
-    return source_.is_browsed ? length == browser_page : !is_whole || size >= page_bytes_min;
+    return source_.selection.browse ? length == browser_page : !is_whole || size >= page_bytes_min;
 } catch (boost::system::system_error const& e) {
     return !is_refusal(e);
 }
@@ -184,6 +183,21 @@ try {
     return true;
 }
 
+/// The receiver has no credit, and leaves the messages in the source.
+client::receiver source_inspector::open_browser(view which) const
+{
+    auto browsing = which == view::unfiltered ? source_selection{} : source_.selection;
+    browsing.browse = browsing.browse || which != view::stream;
+    if (which == view::old)
+        browsing.narrow(old_selector_);
+    client::receiver_options o;
+    o.credit_window = 0;
+    o.source.capabilities = source_.capabilities;
+    o = browsing.apply(std::move(o), source_.connection, source_.address);
+    return source_.connection.begin({.incoming_window = source_.window})
+        .open_receiver(source_.address, o);
+}
+
 /// A reply that does not count our own receiver is not the queue's; see confirm_counts().
 source_report source_inspector::ask(bool& is_stream) const
 {
@@ -191,7 +205,7 @@ source_report source_inspector::ask(bool& is_stream) const
     auto const counted = [&](std::uint64_t ready, std::uint64_t consumers, bool has_priorities) {
         source_report out{.ready = ready, .orders_by_priority = has_priorities};
         if (consumers == 0)
-            out.answered = source_.is_browsed;
+            out.answered = source_.selection.browse;
         else
             out.other_consumers = consumers - 1;
         return out;
@@ -214,7 +228,7 @@ source_report source_inspector::ask(bool& is_stream) const
 /// A drain does not bring messages that wait for another consumer, such as those of its group.
 source_report source_inspector::peek() const
 try {
-    auto const browser = source_.open_browser(view::selected, {});
+    auto const browser = open_browser(view::selected);
     std::uint64_t found = 0;
     auto const goes_on = [this, until = std::chrono::steady_clock::now() + closing_patience] {
         return !source_.is_interrupted() || std::chrono::steady_clock::now() < until;
@@ -272,7 +286,7 @@ source_report source_inspector::list()
     auto const began = std::chrono::steady_clock::now();
     rewinds_.begin_listing();
     extent limit{.messages = std::min(source_.wanted.value_or(listed_max), listed_max),
-                 .window = source_.window,
+                 .window = source_.window.value_or(0),
                  .is_rewound = [&] { return rewinds_.is_rewound(confirm); }};
     if (!source_.may_be_target)
         limit.deadline = began + listing_time_max;
@@ -321,7 +335,7 @@ try {
 bool source_inspector::starts_with(rewind_check::queue_start start) const
 {
     std::uint64_t found = 0;
-    browse(view::selected, {.messages = start.messages, .window = source_.window},
+    browse(view::selected, {.messages = start.messages, .window = source_.window.value_or(0)},
            [&](client::delivery const& d) {
                found += priority_of(d.body()) >= start.priority ? 1U : 0U;
            });
@@ -336,7 +350,7 @@ bool source_inspector::browse(view which, extent limit,
     using clock = std::chrono::steady_clock;
     constexpr std::uint64_t round = 20'000;
     auto const& on = source_.connection;
-    auto const browser = source_.open_browser(which, which == view::old ? old_selector_ : "");
+    auto const browser = open_browser(which);
     browse_check check{{.drains_early = drains_prematurely(on.remote()), .window = limit.window}};
     auto const traffic = [&] {
         auto const c = on.counters();

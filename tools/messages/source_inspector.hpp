@@ -3,6 +3,7 @@
 
 #include "tools/common/source_report.hpp"
 #include "tools/messages/rewind_check.hpp"
+#include "tools/messages/source_selection.hpp"
 
 #include <sluice/client/connection.hpp>
 #include <sluice/client/receiver.hpp>
@@ -35,22 +36,16 @@ std::chrono::milliseconds hold_time_of(client::remote_open const& broker);
 /// Its calls block. Not thread-safe.
 class source_inspector {
 public:
-    /// `old` has the selected messages of the latest listing that arrived before the first.
-    enum class view : std::uint8_t { selected, unfiltered, stream, old };
-
     struct source {
         client::connection connection;
         std::string address;
-        bool is_browsed = false;     ///< by the command itself
+        std::vector<std::string> capabilities;
+        source_selection selection;  ///< of the command itself
         bool may_be_target = false;  ///< same name, and perhaps the same broker
         bool can_peek = false;       ///< it is a queue, and only a browser shows what is left in it
         bool can_list = false;       ///< it is a queue, and the broker is known to browse those
-        bool is_filtered = false;
         std::optional<std::uint64_t> wanted{};  ///< messages in all
-        std::uint32_t window = 0;               ///< of a browser's session, in frames
-        /// Opens a receiver without credit that leaves the messages in the source. The second
-        /// argument is a further selector that they must match, or empty.
-        std::function<client::receiver(view, std::string const&)> open_browser;
+        std::optional<std::uint32_t> window{};  ///< of a browser's session, in frames
         std::function<bool()> is_interrupted;
     };
 
@@ -75,6 +70,8 @@ public:
         "raise maxPageSize or maxBrowsePageSize and use --count";
 
 private:
+    /// `old` has the selected messages of the latest listing that arrived before the first.
+    enum class view : std::uint8_t { selected, unfiltered, stream, old };
     struct extent {
         std::uint64_t messages = 0;
         std::uint32_t window = 0;  // see browse_check::rules
@@ -82,6 +79,7 @@ private:
         std::function<bool()> is_rewound = [] { return false; };  // asked between rounds
     };
 
+    client::receiver open_browser(view which) const;
     source_report ask(bool& is_stream) const;
     source_report peek() const;
     source_report count(view which);

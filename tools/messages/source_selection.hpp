@@ -1,7 +1,7 @@
 // Which messages of a source `recv` and `move` read.
 #pragma once
 
-#include "client/state/peer_profile.hpp"
+#include "tools/common/broker_advice.hpp"
 
 #include <sluice/client/connection.hpp>
 #include <sluice/client/receiver.hpp>
@@ -48,7 +48,7 @@ private:
 /// have messages. There a queue counts as empty only after a second of empty drains.
 inline bool drains_prematurely(client::remote_open const& broker)
 {
-    return client::detail::profile_of(broker).answers_drain_early;
+    return profile_of(broker).answers_drain_early;
 }
 
 /// Grants `credit`, drains, and accepts what arrives after passing it to `visit`. A drain that

@@ -8,6 +8,7 @@
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/reader.hpp>
 #include <sluice/codec/value.hpp>
+#include <sluice/codec/writer.hpp>
 
 #include <chrono>
 #include <stdexcept>
@@ -20,25 +21,16 @@ using client::detail::hop_use;
 using client::detail::last_hop_annotations;
 using client::detail::last_hop_properties;
 
+bool has_passed(std::int64_t milliseconds)
+{
+    return milliseconds <= timestamp::from(std::chrono::system_clock::now()).milliseconds;
+}
+
 /// Brokers state a time as a timestamp, or as its number of milliseconds.
 std::int64_t time_in(raw_value const& content)
 {
     auto const stamp = as<timestamp>(content);
     return stamp ? stamp->milliseconds : as_integer(content).value_or(0);
-}
-
-std::int64_t time_in(value const& content)
-{
-    auto const* const stamp = content.get_if<timestamp>();
-    return stamp ? stamp->milliseconds : content.integer().value_or(0);
-}
-
-message_view view_to_edit(bytes const& content)
-{
-    message_view view;
-    if (auto const code = decode(bytes_view{content}, view))
-        throw std::invalid_argument{code.message()};
-    return view;
 }
 
 /// @param part a range within `content`
@@ -47,21 +39,6 @@ void splice(bytes& content, bytes_view part, bytes const& replacement)
     auto const first = content.begin() + (part.data() - content.data());
     content.insert(content.erase(first, first + std::ssize(part)), replacement.begin(),
                    replacement.end());
-}
-
-/// Calls `edit` with a section's map, if that has the key `name`.
-template <class Edit>
-void edit_map(bytes& content, raw_value section, std::string_view name, Edit edit)
-{
-    if (map_reader{section}.find(name).empty())
-        return;
-    value decoded;
-    auto in = section.encoded;
-    if (auto const code = decode(in, decoded))
-        throw std::invalid_argument{code.message()};
-    auto map = *decoded.get_if<value_map>();
-    edit(map);
-    splice(content, section.encoded, encoded(value{std::move(map)}));
 }
 
 void reset_header_field(bytes& content, std::optional<std::uint32_t> sluice::header::* field)
@@ -76,10 +53,10 @@ void reset_header_field(bytes& content, std::optional<std::uint32_t> sluice::hea
 
 }  // namespace
 
-bool has_expired(std::optional<timestamp> expiry, timestamp now)
+bool has_expired(std::optional<timestamp> expiry)
 {
     // Proton writes 0 for a message that does not expire.
-    return expiry && expiry->milliseconds != 0 && expiry->milliseconds <= now.milliseconds;
+    return expiry && expiry->milliseconds != 0 && has_passed(expiry->milliseconds);
 }
 
 bool may_have_property(bytes_view content, std::string_view name)
@@ -88,20 +65,18 @@ bool may_have_property(bytes_view content, std::string_view name)
     return decode(content, view) || !map_reader{view.application_properties}.find(name).empty();
 }
 
-last_hop_filter::last_hop_filter(client::remote_open const& target, bool keeps_duplicate_id)
-    : removes_kind_{profile_of(target).routes_by_annotation},
-      keeps_duplicate_id_{keeps_duplicate_id}
+last_hop_filter::last_hop_filter(client::remote_open const& target, kept_entries kept)
+    : removes_kind_{profile_of(target).routes_by_annotation}, kept_{kept}
 {
 }
 
-template <class Value>
-bool last_hop_filter::removes_annotation(std::string_view name, Value const& content,
+bool last_hop_filter::removes_annotation(std::string_view name, raw_value content,
                                          bool was_received) const
 {
     auto const use = use_of(name, last_hop_annotations);
     if (use == hop_use::holds_until)
-        return time_in(content) <= timestamp::from(std::chrono::system_clock::now()).milliseconds;
-    return was_received && use && use != hop_use::counts
+        return has_passed(time_in(content));
+    return was_received && use && (use != hop_use::counts || !kept_.delivery_counts)
            && (use != hop_use::selects_kind || removes_kind_);
 }
 
@@ -109,7 +84,7 @@ bool last_hop_filter::removes_property(std::string_view name, bool was_received)
 {
     auto const use = use_of(name, last_hop_properties);
     return use == hop_use::compresses
-           || (was_received && use && (use != hop_use::deduplicates || !keeps_duplicate_id_));
+           || (was_received && use && (use != hop_use::deduplicates || !kept_.duplicate_id));
 }
 
 void last_hop_filter::apply(bytes& front, bytes_view whole, message_view const& view) const
@@ -134,7 +109,7 @@ void last_hop_filter::apply(message& m, bool was_received) const
 {
     for (auto const& entry : last_hop_annotations)
         if (auto const* const found = m.message_annotations.find(entry.name);
-            found && removes_annotation(entry.name, *found, was_received))
+            found && removes_annotation(entry.name, {encoded(*found)}, was_received))
             m.message_annotations.erase(entry.name);
     for (auto const& entry : last_hop_properties)
         if (m.application_properties.contains(entry.name)
@@ -144,36 +119,45 @@ void last_hop_filter::apply(message& m, bool was_received) const
 
 void reset_delivery_count(bytes& content)
 {
-    for (auto const& entry : last_hop_annotations)
-        if (entry.use == hop_use::counts)
-            edit_map(content, view_to_edit(content).message_annotations, entry.name,
-                     [&](value_map& map) { map.erase(entry.name); });
     reset_header_field(content, &sluice::header::delivery_count);
 }
 
 void remove_expiry(bytes& content)
 {
     constexpr std::uint64_t properties_code = 0x73;
-    for (bytes_view rest{content}; !rest.empty();) {
-        auto const section = rest;
-        auto const is_properties = peek_descriptor(rest) == properties_code;
-        value skipped;
-        if (auto const code = decode(rest, skipped))
+    constexpr std::size_t expiry_index = 8;  // [3.2.4]
+    bytes_view rest{content};
+    while (peek_descriptor(rest) != properties_code)
+        if (auto const code = skip_value(rest))
             throw std::invalid_argument{code.message()};
-        if (!is_properties)
-            continue;
-        auto fields = view_to_edit(content).properties;
-        fields.absolute_expiry_time.reset();
-        splice(content, section.first(section.size() - rest.size()), encoded(fields));
-        break;
-    }
+    auto const start = rest;
+    if (auto const code = skip_value(rest))
+        throw std::invalid_argument{code.message()};
+    auto const fields = as_described({start.first(start.size() - rest.size())}).value().content;
+    // The other fields are copied without being decoded, because they may have invalid text.
+    bytes edited;
+    list_writer out{edited};
+    std::size_t index = 0;
+    for (list_reader in{fields}; auto const field = in.next(); ++index)
+        index == expiry_index ? out.add(value{}) : out.add(*field);
+    out.finish();
+    splice(content, fields.encoded, edited);
     reset_header_field(content, &sluice::header::ttl);
 }
 
 void replace_property(bytes& content, std::string_view name, std::string_view text)
 {
-    edit_map(content, view_to_edit(content).application_properties, name,
-             [&](value_map& map) { map[name] = std::string{text}; });
+    message_view view;
+    if (auto const code = decode(bytes_view{content}, view))
+        throw std::invalid_argument{code.message()};
+    auto const section = view.application_properties;
+    if (map_reader{section}.find(name).empty())
+        return;
+    value edited;
+    if (auto in = section.encoded; auto const code = decode(in, edited))
+        throw std::invalid_argument{code.message()};
+    (*edited.get_if<value_map>())[name] = std::string{text};
+    splice(content, section.encoded, encoded(edited));
 }
 
 }  // namespace sluice::tools

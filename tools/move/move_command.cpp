@@ -81,10 +81,8 @@ void add_move(CLI::App& program, action& chosen)
                    "kind of both addresses, such as queue or topic; repeatable. A target "
                    "that can drop messages needs topic")
         ->allow_extra_args(false);
-    app.add_flag(
-        "--reset-delivery-count", s->edits.reset_delivery_count,
-        "send each message with a delivery count of 0, and without an expiry time that has "
-        "passed, as for retrying dead letters");
+    app.add_flag("--reset-delivery-count", s->edits.reset_delivery_count,
+                 "send each message with a delivery count of 0, as for retrying dead letters");
     app.add_option("--duplicate-ids", s->ids,
                    "keep the property _AMQ_DUPL_ID, which is otherwise removed. Artemis drops a "
                    "message whose id it has seen: check stops there, renew gives messages new ids, "

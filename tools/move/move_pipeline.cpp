@@ -2,9 +2,7 @@
 #include "tools/move/move_pipeline.hpp"
 
 #include "client/driver/receiving/give_back.hpp"
-#include "client/retries/failure_memory.hpp"
 #include "client/state/returned_messages.hpp"
-#include "codec/lenient_decoding.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/plain_text.hpp"
 
@@ -15,16 +13,6 @@
 #include <utility>
 
 namespace sluice::tools {
-namespace {
-
-bool is_redelivery(bytes_view encoded_message, client::connection const& from)
-{
-    auto const seen =
-        client::detail::identity_of(encoded_message, client::detail::profile_of(from.remote()));
-    return seen.redelivered.value_or(seen.came_before);
-}
-
-}  // namespace
 
 move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
                              source_inspector inspector, move_target& to, move_limits limits)
@@ -33,7 +21,7 @@ move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
       inspector_{std::move(inspector)},
       to_{to},
       plan_{limits, from_.traits, clock::now()},
-      changes_{from_.connection.state_changes()},
+      outages_{from_.connection},
       detaches_{from_.receiver.detached()}
 {
     to_.on_done([this](move_target::item const& sent, send_result result, std::string const& why) {
@@ -51,12 +39,8 @@ void move_pipeline::on_sent(move_target::item const& sent, send_result result,
     plan_.on_outcome(sent.ticket, result, clock::now(), accept);
     if (result == send_result::stored)
         return;
-    if (result != send_result::expired)
-        fail("target: " + why);
-    if (result == send_result::expired && from_.traits.keeps_messages)
-        accept();
-    else
-        refused_.push_back(d);
+    fail("target: " + why);
+    refused_.push_back(d);
 }
 
 /// The message stays in flight until the source has answered.
@@ -97,20 +81,16 @@ bool move_pipeline::may_be_done(client::failure_ptr const& target_end) const
 /// @returns whether the link was lost since the last call
 bool move_pipeline::watch_losses()
 {
-    auto lost = false;
-    auto const on_lost = [&](bool by_peer) {
-        lost = true;
-        to_.on_source_lost();
-        std::erase_if(refused_, [](auto const& d) { return d.stale(); });
-        plan_.on_source_lost(by_peer, clock::now());
-    };
-    while (detaches_.try_next()) on_lost(true);
-    while (auto const change = changes_.try_next()) {
-        plan_.on_connection(change->state == client::connection_state::open);
-        if (change->state == client::connection_state::recovering)
-            on_lost(is_by_peer(change->why));
-    }
-    return lost;
+    auto const before = std::exchange(outage_, outages_.poll());
+    plan_.on_connection(!outage_.is_reconnecting);
+    auto lost = outage_.losses != before.losses;
+    while (detaches_.try_next()) lost = true;
+    if (!lost)
+        return false;
+    to_.on_source_lost();
+    std::erase_if(refused_, [](auto const& d) { return d.stale(); });
+    plan_.on_source_lost(outage_.cuts == before.cuts, clock::now());
+    return true;
 }
 
 /// @returns as watch_losses()
@@ -178,8 +158,7 @@ void move_pipeline::take(client::delivery d)
     }
     if (plan_.loops().is_active())
         plan_.loops().on_taken(listing_fingerprint(d.body()));
-    auto const came_before = plan_.seeks_redelivery() && is_redelivery(d.body(), from_.connection);
-    auto const ticket = plan_.on_delivery(d.body().size(), fingerprint, came_before, clock::now());
+    auto const ticket = plan_.on_delivery(d.body().size(), fingerprint, clock::now());
     to_.send({std::move(d), ticket});
 }
 

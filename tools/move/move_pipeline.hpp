@@ -1,6 +1,7 @@
 // Connects a move_plan to the source's receiver and the target.
 #pragma once
 
+#include "tools/common/outage_watch.hpp"
 #include "tools/common/service_bus_source.hpp"
 #include "tools/messages/source_inspector.hpp"
 #include "tools/move/move_plan.hpp"
@@ -37,8 +38,7 @@ public:
     void fail(std::string what);
     /// Checks that a source which ran dry has shown all its messages. Blocks.
     void confirm_end();
-    /// Returns the deliveries that had expired, or that the target did not accept. Close the
-    /// receiver next.
+    /// Returns the deliveries that the target did not accept. Close the receiver next.
     /// @pre withdraw_credit() and !is_receiving(), or a delivery could stay unsettled and count as
     /// failed
     void release_source();
@@ -47,6 +47,8 @@ public:
     bool is_receiving() const noexcept { return receiving_; }
 
     move_plan const& plan() const noexcept { return plan_; }
+    /// Whether the source's latest lost connection was not restored.
+    bool is_unrecovered() { return outages_.poll().is_unrecovered; }
     /// The first failure, or empty.
     std::string const& problem() const noexcept { return problem_; }
     /// Why the source did not confirm an accept, or empty. That does not stop the move.
@@ -73,7 +75,8 @@ private:
     source_inspector inspector_;
     move_target& to_;
     move_plan plan_;
-    client::notifications<client::state_change> changes_;
+    outage_watch outages_;
+    outage_watch::status outage_;  // as the plan knows it
     client::notifications<client::detach_notice> detaches_;
     std::vector<client::delivery> refused_;  // held, or the broker would deliver them again
     std::optional<service_bus_source> service_bus_;

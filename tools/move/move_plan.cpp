@@ -11,9 +11,7 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr auto report_interval = 250ms;
-constexpr auto unavailable_patience = 30'000ms;
-constexpr auto withheld_patience = 3s;
-constexpr std::size_t markers_max = 64;
+constexpr auto unavailable_patience = 30s;
 
 }  // namespace
 
@@ -37,10 +35,7 @@ move_totals move_plan::totals() const noexcept
 
 std::optional<std::uint64_t> move_plan::goal() const noexcept
 {
-    if (!quota_)
-        return limits_.count;
-    auto const live = *quota_ - std::min(*quota_, skipped_);
-    return std::min(live, limits_.count.value_or(live));
+    return quota_ ? std::min(*quota_, limits_.count.value_or(*quota_)) : limits_.count;
 }
 
 std::uint64_t move_plan::wanted() const noexcept
@@ -66,7 +61,7 @@ move_plan::action move_plan::next(time_point now)
         return {};
     if (in_flight_ == 0 && now >= report_due_) {
         if (wanted() == 0)
-            return {count};
+            return {end_.has_cut_links() ? inspect : count};
         if (empty_ == emptiness::confirmed || is_late(now))
             return {inspect};
     }
@@ -87,38 +82,21 @@ void move_plan::check_limits(time_point now)
 {
     if (totals_.moved == limits_.count)
         end(count_is_unsure_ ? move_verdict::count_unsure : move_verdict::complete);
-    else if (source_.keeps_messages && quota_is_current_ && passed() == quota_
+    else if (source_.keeps_messages && quota_is_current_ && totals_.moved == quota_
              && !has_mixed_priorities_)
         on_exhausted();
-    else if (prefetch_.requested() == 0 && in_flight_ == 0 && room_for_old() == 0)
-        end(move_verdict::too_many_expired);
     else if (is_late(now) && in_flight_ != 0)
         end(move_verdict::target_stalled);
     else if (is_late(now) && !connected_)
         end(move_verdict::source_unavailable);
 }
 
-std::uint64_t move_plan::room_for_old() const noexcept
-{
-    auto const is_bridge = !limits_.until_empty && !limits_.count && !limits_.timeout;
-    if (!source_.limits_deliveries || old_ == 0 || is_bridge)
-        return std::numeric_limits<std::uint64_t>::max();
-    auto const allowed = totals_.moved + old_max + 1;
-    return allowed - std::min(allowed, old_);
-}
-
-/// Credit is exact, because a surplus message would count as a delivery attempt. For the same
-/// reason, the target has to earn its window.
+/// Credit is exact, because a surplus message would count as a delivery attempt.
 std::uint32_t move_plan::renew_credit() noexcept
 {
-    auto const stored = totals_.moved + totals_.in_both;
-    std::uint64_t window = limits_.window;
-    if (limits_.doubles || stored == 0)
-        window = std::min(window, 1 + stored + skipped_);
-    auto const room = window - std::min<std::uint64_t>(window, in_flight_);
     auto const fitting = (bytes_max - bytes_) / (expected_size_ + 1) + (in_flight_ == 0 ? 1 : 0);
     return prefetch_.renew(
-        {.target = std::min<std::uint64_t>({wanted(), room, fitting, room_for_old()})},
+        {.target = std::min<std::uint64_t>({wanted(), window_.room(in_flight_), fitting})},
         client::detail::renewal_step::quarter);
 }
 
@@ -143,29 +121,24 @@ void move_plan::on_traffic(time_point now)
     empty_ = emptiness::unknown;
     if (in_flight_ == 0)
         progress_ = now;
-    doubt_.reset();
+    unanswered_since_.reset();
+    end_.on_message();
 }
 
 move_plan::ticket move_plan::on_delivery(std::size_t size, std::uint64_t fingerprint,
-                                         bool is_redelivery, time_point now)
+                                         time_point now)
 {
     on_traffic(now);
     prefetch_.on_arrival();
     ++in_flight_;
     bytes_ += size;
     expected_size_ = std::max(size, expected_size_ - expected_size_ / 8);
-    auto const is_distinct = std::exchange(last_fingerprint_, fingerprint) != fingerprint;
-    marker_ = is_distinct && taken_ != 0 ? fingerprint : 0;
-    if (lost_at_) {
-        auto const seen = redeliveries_.on_delivery(fingerprint);
-        if (seen == redelivery_watch::verdict::unsure)
-            count_is_unsure_ = true;
-        else if (is_redelivery)  // The queue may also have a twin of the marker.
-            markers_.erase(fingerprint);
-        if (seen == redelivery_watch::verdict::repeated) {
-            --totals_.moved;
-            ++totals_.in_both;
-        }
+    auto const seen = redeliveries_.on_delivery(fingerprint);
+    if (seen == redelivery_watch::verdict::unsure)
+        count_is_unsure_ = true;
+    if (seen == redelivery_watch::verdict::repeated) {
+        --totals_.moved;
+        ++totals_.in_both;
     }
     return {.number = ++taken_, .size = size, .fingerprint = fingerprint};
 }
@@ -175,27 +148,15 @@ void move_plan::record(ticket const& message, send_result result, bool accepted,
     --in_flight_;
     bytes_ -= message.size;
     progress_ = now;
-    if (result == send_result::expired)
-        return skip(message);
     if (result != send_result::stored) {
         ++(result == send_result::refused ? totals_.returned : totals_.unknown);
         return on_failure();
     }
     ++(accepted ? totals_.moved : totals_.in_both);
+    totals_.expired += message.has_expired ? 1U : 0U;
+    limits_.doubles ? window_.on_confirmed(1) : window_.open_fully();
     if (accepted && source_.reconnects)
         redeliveries_.on_done(message.fingerprint, message.number <= taken_before_loss_);
-}
-
-void move_plan::skip(ticket const& message)
-{
-    ++skipped_;
-    ++totals_.returned;
-    ++totals_.expired;
-    old_ += message.is_old ? 1 : 0;
-    if (!source_.keeps_messages)
-        expired_bytes_ += message.size + delivery_bytes;
-    if (expired_bytes_ > expired_bytes_max)
-        end(move_verdict::too_many_expired);
 }
 
 void move_plan::on_empty(bool is_confirmed)
@@ -208,19 +169,15 @@ void move_plan::on_empty(bool is_confirmed)
 
 void move_plan::on_source_lost(bool by_peer, time_point now)
 {
-    lost_at_ = now;
     taken_before_loss_ = taken_ + 1;  // One delivery can be on its way to on_delivery().
     redeliveries_.on_lost();
-    doubt_.reset();
+    unanswered_since_.reset();
     if (!source_.keeps_messages) {
-        quota_is_current_ = requeued_ = false;
-        totals_.returned -= std::exchange(totals_.expired, 0);  // They come again.
-        expired_bytes_ = 0;
-        old_ = 0;
-        if (!by_peer && (taken_ != 0 || prefetch_.requested() != 0))  // Else it can hold nothing.
-            markers_.insert(markers_.size() < markers_max ? marker_ : 0);
+        quota_is_current_ = false;
+        auto const may_hold = !source_.is_topic && (taken_ != 0 || prefetch_.requested() != 0);
+        if (!by_peer && may_hold)
+            end_.on_cut(now);
     }
-    marker_ = 0;
     empty_ = emptiness::unknown;
 }
 
@@ -232,25 +189,44 @@ void move_plan::on_report(source_report const& report, time_point now)
     else if (!at_quota && !is_late(now))
         return;  // Something has happened since the request.
     report_due_ = now + report_interval;
-    if (!report.answered) {
-        if (!source_.reconnects || limits_.timeout)
-            doubt(move_verdict::source_unavailable, limits_.timeout ? 0ms : unavailable_patience,
-                  now);
-    } else if (!has_requeued(report, now)) {
+    if (!report.answered)
+        return on_unanswered(now);
+    unanswered_since_.reset();
+    if (!is_conclusive(report, now))
         return;
-    } else if (at_quota
-               && (!quota_is_current_ || report.listing || loops_.is_active()
-                   || source_.may_route_back)) {
+    if (at_quota
+        && (!quota_is_current_ || report.listing || loops_.is_active() || source_.may_route_back)) {
         report_due_ = now;
         renew_quota(report, now);
-    } else if (!at_quota && report.ready > 0u && !source_.keeps_messages
-               && (!source_.is_filtered || report.is_estimate)) {
-        doubt(move_verdict::withheld, withheld_patience, now);
     } else if (at_quota && may_be_overtaken(report)) {
         end(move_verdict::overtaken);
     } else {
         on_exhausted();
     }
+}
+
+void move_plan::on_unanswered(time_point now)
+{
+    unanswered_since_ = unanswered_since_.value_or(now);
+    if (limits_.timeout
+        || (!source_.reconnects && now - *unanswered_since_ >= unavailable_patience))
+        end(move_verdict::source_unavailable);
+}
+
+/// Whether the report shows all that is left: no cut link holds messages, and none are withheld.
+bool move_plan::is_conclusive(source_report const& report, time_point now)
+{
+    using enum drain_end::ruling;
+    auto const expects_none =
+        wanted() != 0 && !source_.keeps_messages && (!source_.is_filtered || report.is_estimate);
+    auto const ruling = end_.on_report(
+        {.ready = expects_none ? report.ready : 0, .other_consumers = report.other_consumers}, now);
+    waits_for_requeue_ = ruling == await_requeue;
+    if (ruling == withheld)
+        end(move_verdict::withheld);
+    if (ruling == held_by_cut_link || (waits_for_requeue_ && limits_.timeout))
+        end(move_verdict::held_by_lost_link);
+    return ruling == empty;
 }
 
 void move_plan::renew_quota(source_report const& report, time_point now)
@@ -283,44 +259,13 @@ void move_plan::renew_quota(source_report const& report, time_point now)
     }
     quota_.reset();
     if (count)  // A count of 0 is confirmed by a drain.
-        quota_ = passed() + std::max<std::uint64_t>(*count, 1);
-}
-
-/// A broker that has not noticed a lost connection still holds its messages, so the source only
-/// looks empty. The first report after their return is not used, because it may be older.
-bool move_plan::has_requeued(source_report const& report, time_point now)
-{
-    auto const waited = now - lost_at_.value_or(now);
-    auto const& others = report.other_consumers;
-    if (!lost_at_)
-        usual_consumers_ = others;
-    waits_for_requeue_ = !markers_.empty() && (others ? *others != 0 : waited < source_.hold_time);
-    // In a loop, a marker also comes back while its link is alive.
-    if (!requeued_ && quota_ && usual_consumers_ && others > usual_consumers_)
-        waits_for_requeue_ = true;
-    if (waits_for_requeue_ && (limits_.timeout || waited > 2 * source_.hold_time))
-        end(move_verdict::held_by_lost_link);
-    return std::exchange(requeued_, !waits_for_requeue_) && requeued_;
-}
-
-/// Ends with `verdict` once reports have suggested it for `patience`.
-void move_plan::doubt(move_verdict verdict, std::chrono::milliseconds patience, time_point now)
-{
-    if (!doubt_ || doubt_->first != verdict)
-        doubt_ = {verdict, now};
-    if (now - doubt_->second >= patience)
-        end(verdict);
+        quota_ = totals_.moved + std::max<std::uint64_t>(*count, 1);
 }
 
 void move_plan::on_exhausted()
 {
-    // In a loop, a marker comes back although its link still holds messages.
-    if (lost_at_ && loops_.has_untaken())
-        return end(move_verdict::held_by_lost_link);
     ran_dry_ = ran_dry_ || !verdict_;
-    end(limits_.count   ? move_verdict::too_few
-        : skipped_ != 0 ? move_verdict::left_expired
-                        : move_verdict::complete);
+    end(limits_.count ? move_verdict::too_few : move_verdict::complete);
 }
 
 /// Ctrl-C is the normal end of a move that waits for new messages.
@@ -336,11 +281,6 @@ void move_plan::on_failure()
     end(move_verdict::failed);
 }
 
-void move_plan::end(move_verdict verdict)
-{
-    if (verdict == move_verdict::complete && source_.limits_deliveries && skipped_ != 0)
-        verdict = move_verdict::left_expired;
-    verdict_ = verdict_.value_or(verdict);
-}
+void move_plan::end(move_verdict verdict) { verdict_ = verdict_.value_or(verdict); }
 
 }  // namespace sluice::tools

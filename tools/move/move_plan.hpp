@@ -1,6 +1,9 @@
 // The decisions of `sluice move`, as a state machine without I/O.
 #pragma once
 
+#include "tools/common/drain_end.hpp"
+#include "tools/common/growing_window.hpp"
+#include "tools/common/send_result.hpp"
 #include "tools/common/source_report.hpp"
 #include "tools/move/loop_guard.hpp"
 #include "tools/move/redelivery_watch.hpp"
@@ -11,7 +14,6 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
-#include <set>
 
 namespace sluice::tools {
 
@@ -30,8 +32,8 @@ struct source_traits {
     bool has_target_name = false;
     /// The target may be this queue on another node, so a message that is back has not moved.
     bool may_route_back = false;
-    bool keeps_messages = false;     ///< it is browsed, or is a stream
-    bool limits_deliveries = false;  ///< by default, it deletes a message that returns too often
+    bool keeps_messages = false;  ///< it is browsed, or is a stream
+    bool is_topic = false;
     bool is_filtered = false;
     bool drains_early = false;  ///< it can answer a drain while it has messages
     bool reconnects = false;
@@ -45,11 +47,8 @@ struct move_totals {
     std::uint64_t in_both = 0;   ///< accepted by the target, but the source delivers them again
     std::uint64_t returned = 0;  ///< only in the source
     std::uint64_t unknown = 0;   ///< in the source, and perhaps in the target
-    std::uint64_t expired = 0;   ///< of the returned ones: not sent, because they had expired
+    std::uint64_t expired = 0;   ///< stored without their expiry time, which had passed
 };
-
-/// `expired`: it was not sent, and is held until the end, so that it does not come again.
-enum class send_result : std::uint8_t { stored, refused, unknown, expired };
 
 enum class move_verdict : std::uint8_t {
     complete,
@@ -66,8 +65,6 @@ enum class move_verdict : std::uint8_t {
     routed_back,
     unsearched,
     overtaken,
-    left_expired,  ///< otherwise complete
-    too_many_expired,
 };
 
 /// Decides how much to request, what to accept, and when the work is complete.
@@ -79,20 +76,12 @@ enum class move_verdict : std::uint8_t {
 ///  3. No message is taken while the window is full or bytes_max are in flight.
 ///  4. A move until the source is empty ends even if the target leads back to the source, within
 ///     the limits of loop_guard and route_check. With `may_route_back` it is then not `complete`.
-///  5. Expired messages keep no other from moving, until they exceed expired_bytes_max.
-///  6. Where the source limits deliveries, each run brings the expired messages closer to deletion.
-///     A run that leaves one is not `complete`. It requests no more once the old ones exceed the
-///     moved ones by more than old_max, unless only a signal ends it: a restart would return them.
-///  7. A queue may count each message that a failing run returns. So a run whose window doubles
-///     takes at most one more than twice the number that were stored or had expired.
+///  5. A queue may count each message that a failing run returns. So a run whose window doubles
+///     takes at most one more than twice the number that were stored.
 class move_plan {
 public:
     using time_point = std::chrono::steady_clock::time_point;
     static constexpr std::size_t bytes_max = std::size_t{32} << 20;
-    static constexpr std::size_t expired_bytes_max = std::size_t{64} << 20;
-    static constexpr std::uint64_t old_max = 20;
-    /// What a held delivery occupies besides its message.
-    static constexpr std::size_t delivery_bytes = 512;
 
     struct action {
         /// `inspect` and `count` need on_report(). For `count`, browsing is worth its cost.
@@ -105,7 +94,7 @@ public:
         std::uint64_t number = 0;
         std::size_t size = 0;
         std::uint64_t fingerprint = 0;
-        bool is_old = false;  ///< it had expired before the run, so earlier ones may have held it
+        bool has_expired = false;  ///< so it is sent without its expiry time
     };
 
     move_plan(move_limits limits, source_traits source, time_point now);
@@ -118,10 +107,7 @@ public:
     loop_guard const& loops() const noexcept { return loops_; }
 
     /// @param fingerprint a hash of the content; needed only if the source reconnects
-    /// @param is_redelivery the broker says so; needed only while seeks_redelivery()
-    ticket on_delivery(std::size_t size, std::uint64_t fingerprint, bool is_redelivery,
-                       time_point now);
-    bool seeks_redelivery() const noexcept { return !markers_.empty(); }
+    ticket on_delivery(std::size_t size, std::uint64_t fingerprint, time_point now);
     /// @param accept accepts the message at the source, and returns whether its link still exists
     template <class Accept>
     void on_outcome(ticket const& message, send_result result, time_point now, Accept accept)
@@ -151,9 +137,9 @@ public:
 
     /// Once it is set, nothing more is taken. A message in flight can still make it `failed`.
     std::optional<move_verdict> verdict() const noexcept { return verdict_; }
-    /// Messages in flight count as unknown.
     bool has_moved_count() const noexcept { return totals_.moved == limits_.count; }
     bool ends_when_empty() const noexcept { return limits_.until_empty; }
+    /// Messages in flight count as unknown.
     move_totals totals() const noexcept;
     std::size_t in_flight() const noexcept { return in_flight_; }
     /// How many messages it expects to move in all, if that is known.
@@ -162,16 +148,13 @@ public:
 
 private:
     std::uint64_t wanted() const noexcept;
-    std::uint64_t passed() const noexcept { return totals_.moved + skipped_; }
     bool is_late(time_point now) const noexcept;
     void check_limits(time_point now);
-    std::uint64_t room_for_old() const noexcept;
     std::uint32_t renew_credit() noexcept;
     void record(ticket const& message, send_result result, bool accepted, time_point now);
-    void skip(ticket const& message);
-    bool has_requeued(source_report const& report, time_point now);
+    void on_unanswered(time_point now);
+    bool is_conclusive(source_report const& report, time_point now);
     void renew_quota(source_report const& report, time_point now);
-    void doubt(move_verdict verdict, std::chrono::milliseconds patience, time_point now);
     bool may_be_overtaken(source_report const& report) const noexcept;
     void on_exhausted();
     void end(move_verdict verdict);
@@ -182,19 +165,17 @@ private:
     move_totals totals_;
 
     std::uint64_t taken_ = 0;
-    std::uint64_t skipped_ = 0;  // as expired, on all links
-    std::uint64_t old_ = 0;      // held; see ticket::is_old
-    std::size_t expired_bytes_ = 0;
     std::size_t in_flight_ = 0;
     std::size_t bytes_ = 0;          // in flight
     std::size_t expected_size_ = 0;  // of the next messages
     time_point progress_;            // for the timeout
+    growing_window window_{limits_.window};
     client::detail::owned_prefetch prefetch_;
     /// Traffic or a loss makes it `unknown`, so that no older answer counts.
     enum class emptiness : std::uint8_t { unknown, asked, confirmed };
     emptiness empty_ = emptiness::unknown;
 
-    std::optional<std::uint64_t> quota_;  // against loops: the most to pass before a new count
+    std::optional<std::uint64_t> quota_;  // against loops: the most to move before a new count
     bool quota_is_current_ = false;
     bool watches_priorities_ = false;
     std::optional<std::uint8_t> last_priority_;
@@ -205,19 +186,14 @@ private:
                        .drains_early = source_.drains_early}};
     route_check route_;
     bool ran_dry_ = false;
-    std::optional<std::pair<move_verdict, time_point>> doubt_;  // and since when
+    drain_end end_{source_.hold_time};
+    std::optional<time_point> unanswered_since_;
     time_point report_due_;
 
     bool connected_ = true;
-    std::optional<time_point> lost_at_;
-    std::optional<std::uint64_t> usual_consumers_;  // others, before the first loss
     std::uint64_t taken_before_loss_ = 0;
     redelivery_watch redeliveries_;
     bool count_is_unsure_ = false;
-    std::uint64_t last_fingerprint_ = 0;
-    std::uint64_t marker_ = 0;         // the link's last message; 0 if none can be recognised
-    std::set<std::uint64_t> markers_;  // of lost links; a redelivery shows that one has ended
-    bool requeued_ = true;             // an earlier report showed that no lost link is left
     bool waits_for_requeue_ = false;
 };
 

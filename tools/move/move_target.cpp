@@ -35,21 +35,6 @@ client::encoded_message cut_before_body(client::delivery const& d, message_view 
     return out;
 }
 
-bool is_expired(message_view const& view)
-{
-    auto const& expiry = view.properties.absolute_expiry_time;
-    return expiry && has_expired(expiry, timestamp::from(std::chrono::system_clock::now()));
-}
-
-send_result result_of_send(client::error_code code, client::outcome const& o)
-{
-    if (!code && o.accepted())
-        return send_result::stored;
-    auto const is_refused = code ? code != make_error_code(error::outcome_unknown)
-                                 : o.rejected() || o.released() || o.modified();
-    return is_refused ? send_result::refused : send_result::unknown;
-}
-
 std::string commit_fault(client::failure_ptr const& why, client::error_code code)
 {
     if (!why || why->error.description.find("Duplicate message") == std::string::npos)
@@ -70,7 +55,9 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
       changes_{on.state_changes()},
       edits_{edits},
       drops_duplicates_{profile_of(on.remote()).drops_duplicates_silently},
-      last_hop_{on.remote(), edits.ids != duplicate_ids::remove},
+      last_hop_{on.remote(),
+                {.duplicate_id = edits.ids != duplicate_ids::remove,
+                 .delivery_counts = !edits.reset_delivery_count}},
       release_cause_{cause_of_release(on.remote(), address)}
 {
     client::sender_options options;
@@ -94,7 +81,7 @@ client::encoded_message move_target::copy_of(item const& message, message_view c
         throw std::invalid_argument{"it does not have the standard message format"};
     if (edits_.reset_delivery_count)
         reset_delivery_count(content);
-    if (edits_.reset_delivery_count && is_expired(view))
+    if (message.ticket.has_expired)  // The target may accept such a message and drop it.
         remove_expiry(content);
     if (renews)
         replace_property(content, duplicate_id_property,
@@ -125,19 +112,13 @@ std::string move_target::fault_of(client::error_code code, client::outcome const
             return "a message got no outcome: " + why;
     if (code)
         return sender_.error() ? sender_.error()->text : code.message();
-    if (o.accepted())
-        return {};
-    return "a message was " + o.to_string()
-           + (o.released() && !release_cause_.empty() ? ": " + release_cause_ : "");
+    return fault_in(o) + (o.released() && !release_cause_.empty() ? ": " + release_cause_ : "");
 }
 
 void move_target::send(item message)
 {
     auto const view = sections_of(message.delivery);
-    if (!edits_.reset_delivery_count && is_expired(view)) {  // The target may accept and drop it.
-        message.ticket.is_old = has_expired(view.properties.absolute_expiry_time, began_);
-        return done_(message, send_result::expired, {});
-    }
+    message.ticket.has_expired = has_expired(view.properties.absolute_expiry_time);
     client::encoded_message content;
     try {
         content = copy_of(message, view);
@@ -157,7 +138,7 @@ void move_target::send_plain(item message, client::encoded_message content)
     auto const format = message.delivery.message_format();
     auto on_outcome = [this, message = std::move(message)](client::error_code code,
                                                            client::outcome const& o) {
-        done_(message, result_of_send(code, o), fault_of(code, o, message.ticket.size));
+        done_(message, result_of(code, o), fault_of(code, o, message.ticket.size));
     };
     sender_.async_send(std::move(content),
                        {.message_format = format, .timeout = client::no_timeout},

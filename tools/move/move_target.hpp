@@ -38,7 +38,7 @@ public:
         client::delivery delivery;
         move_plan::ticket ticket;
     };
-    /// Called once for each item, with the cause unless it was stored or had expired.
+    /// Called once for each item, with the cause unless it was stored.
     using completion = std::function<void(item const&, send_result, std::string const&)>;
 
     /// Opens the sender. @throws boost::system::system_error
@@ -81,7 +81,6 @@ private:
     std::string release_cause_;
     std::string id_prefix_;
     completion done_;
-    timestamp began_ = timestamp::from(std::chrono::system_clock::now());
 
     std::deque<entry> waiting_;  // for a commit; the window limits them
     std::size_t batch_ = 0;      // the first of them are in the running transaction

@@ -5,7 +5,6 @@
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
-#include "tools/common/outage_watch.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
@@ -236,21 +235,10 @@ char const* explain(move_verdict verdict)
     case move_verdict::overtaken:
         return "source: some of the counted messages may be left, because new ones are delivered "
                "ahead of them; stop the producers and other consumers, and run the command again";
-    case move_verdict::left_expired: return "the expired messages were not moved";
-    case move_verdict::too_many_expired:
-        return "stopped, because the command holds too many expired messages";
     case move_verdict::unsearched: return source_inspector::hidden_messages;
     }
     return "";
 }
-
-constexpr char expiry_warning[] =
-    "warning: messages whose absolute-expiry-time has passed stay in the source, because the "
-    "target may drop them; --reset-delivery-count moves them without that time";
-
-constexpr char deletion_warning[] =
-    "repeating this command deletes the expired messages, because each run counts towards the "
-    "queue's delivery limit (default: 20); --reset-delivery-count moves them";
 
 class move_run {
 public:
@@ -273,9 +261,6 @@ public:
             plan().verdict() == move_verdict::too_few && pipeline_->problem().empty();
         if ((problem_.empty() || is_only_short) && !pipeline_->unconfirmed().empty())
             problem_ = "source: " + pipeline_->unconfirmed();
-        if (limits_deliveries_
-            && (plan().totals().expired != 0 || plan().verdict() == move_verdict::left_expired))
-            problem_.append(problem_.empty() ? "" : "; ").append(deletion_warning);
         summary();
         return problem_.empty() && plan().verdict() == move_verdict::complete ? 0 : 1;
     }
@@ -303,7 +288,6 @@ private:
         auto reading = s_.source;
         reading.frame_size = frame_size_;
         source_.open(reading);
-        outages_.emplace(source_.connection);
         target_.open(s_.target);
         if (target_.leads_to(source_))
             note(refuse_same_endpoint(s_, source_, target_));
@@ -338,10 +322,10 @@ private:
     /// Other sources get their credit at once, because they may drop what waits for it.
     bool may_count_returns(source_traits const& traits) const
     {
-        return !traits.keeps_messages
-               && (traits.limits_deliveries || !source_.profile.limits_deliveries_by_default)
-               && !reads_topic(source_.connection, source_.address, source_.capabilities,
-                               receiver_);
+        if (traits.keeps_messages || traits.is_topic)
+            return false;
+        auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
+        return !queue || queue->type == "quorum";
     }
 
     /// The capability `topic` is the user's word that messages may be dropped.
@@ -384,24 +368,17 @@ private:
                && source_.profile.forwards_in_cluster && target_.profile.forwards_in_cluster;
     }
 
-    client::receiver_options link_for(source_selection const& selection) const
+    client::receiver_options link() const
     {
         client::receiver_options o;
         o.credit_window = 0;
-        if (!selection.browse)
-            o.snd_settle_mode = sender_settle_mode::unsettled;
         o.source.capabilities = source_.capabilities;
-        if (!selection.browse)
+        if (!s_.selection.browse) {
+            o.snd_settle_mode = sender_settle_mode::unsettled;
             o.rcv_settle_mode =
                 service_bus_source::settle_mode(source_.connection, source_.address);
-        return selection.apply(std::move(o), source_.connection, source_.address);
-    }
-
-    /// Credit counts messages. The session's window limits the bytes if they are unexpectedly
-    /// large.
-    client::session begin_session() const
-    {
-        return source_.connection.begin({.incoming_window = window_});
+        }
+        return s_.selection.apply(std::move(o), source_.connection, source_.address);
     }
 
     move_pipeline::source open_source()
@@ -416,12 +393,11 @@ private:
                              .drains_early = profile.answers_drain_early,
                              .reconnects = s_.source.reconnect,
                              .hold_time = hold_time_of(source_.broker)};
-        if (profile.limits_deliveries_by_default && !traits.keeps_messages) {
-            auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
-            traits.limits_deliveries = limits_deliveries_ = !queue || queue->type == "quorum";
-        }
-        auto const session = begin_session();
-        receiver_ = session.open_receiver(source_.address, link_for(chosen));
+        // Credit counts messages. The window limits the bytes if they are unexpectedly large.
+        auto const session = source_.connection.begin({.incoming_window = window_});
+        receiver_ = session.open_receiver(source_.address, link());
+        traits.is_topic =
+            reads_topic(source_.connection, source_.address, source_.capabilities, receiver_);
         // Annotations tell a stream's messages apart, and a new dead letter from a redelivery.
         return {source_.connection, session, receiver_, traits,
                 traits.keeps_messages || profile.drops_duplicates_silently};
@@ -429,27 +405,18 @@ private:
 
     source_inspector inspector()
     {
-        using view = source_inspector::view;
-        auto open_browser = [this](view which, std::string const& also) {
-            auto browsing = which == view::unfiltered ? source_selection{} : s_.selection;
-            browsing.browse = browsing.browse || which != view::stream;
-            if (!also.empty())
-                browsing.narrow(also);
-            return begin_session().open_receiver(source_.address, link_for(browsing));
-        };
         auto const& profile = source_.profile;
         auto const empties_queue = !source_.is_topic() && !s_.selection.browse;
         return source_inspector{{.connection = source_.connection,
                                  .address = source_.address,
-                                 .is_browsed = s_.selection.browse,
+                                 .capabilities = source_.capabilities,
+                                 .selection = s_.selection,
                                  .may_be_target = may_be_one_queue(),
                                  .can_peek = empties_queue && needs_peek(source_.broker),
                                  .can_list = empties_queue && profile.completes_drains
                                              && !profile.consumes_when_browsing,
-                                 .is_filtered = !s_.selection.selector.empty(),
                                  .wanted = s_.limits.count,
                                  .window = window_,
-                                 .open_browser = open_browser,
                                  .is_interrupted = [this] { return stop_->requested(); }}};
     }
 
@@ -463,7 +430,6 @@ private:
         auto was_idle = true;
         auto told_of_target = false;
         auto told_of_source = false;
-        auto told_of_expiry = false;
         for (; !plan().verdict(); pipeline_->advance()) {
             run_handlers();
             auto const now = clock::now();
@@ -479,15 +445,11 @@ private:
                 note("waiting for the target; it may be full, blocking publishers or away");
             if (plan().waits_for_requeue() && !std::exchange(told_of_source, true))
                 note("waiting for the source to requeue the messages of the lost connection");
-            if (plan().totals().expired != 0 && !std::exchange(told_of_expiry, true))
-                note(expiry_warning);
             live.set_status(stalled ? "waiting for the target" : "");
             live.show(moved, now);
             if (stop_->requested())
                 pipeline_->interrupt();
         }
-        if (plan().totals().expired != 0 && !told_of_expiry)
-            note(expiry_warning);
     }
 
     void await_outcomes()
@@ -510,9 +472,6 @@ private:
         problem_ = pipeline_->problem();
         if (problem_.empty())
             problem_ = explain(plan().verdict().value_or(move_verdict::failed));
-        // A browser of ActiveMQ Classic also sees the messages that this command holds.
-        if (plan().verdict() == move_verdict::withheld && plan().totals().expired != 0)
-            problem_ += ", or they may be only the expired ones";
         if (plan().in_flight() == 0)
             close(target_.connection);
         else if (problem_.empty())
@@ -526,11 +485,10 @@ private:
         auto const answers = close(receiver_);
         if (answers && plan().totals().returned + plan().totals().unknown != 0)
             note(delivery_limit_warning(source_.connection, source_.address));
-        if (plan().totals().expired == 0)  // That count is from before their return.
-            remaining_ = pipeline_->remaining();
+        remaining_ = pipeline_->remaining();
         if (answers && !remaining_)
             remaining_ = ready_messages(source_.connection, source_.address);
-        if (remaining_ && *remaining_ < plan().totals().returned - plan().totals().expired)
+        if (remaining_ && *remaining_ < plan().totals().returned)
             note("warning: the source has fewer messages than were returned to it; another "
                  "consumer has them, or they reached its delivery limit");
         if (plan().ran_dry() && problem_.empty() && !s_.selection.browse)
@@ -538,7 +496,7 @@ private:
         if (plan().totals().moved == 0 && problem_.empty() && drains_prematurely(source_.broker))
             note("check the name of the source; this broker may create a missing queue");
         confirmed_ = (answers || !stop_->requested()) && !source_.connection.error()
-                     && close(source_.connection) && !outages_->poll().is_unrecovered;
+                     && close(source_.connection) && !pipeline_->is_unrecovered();
         reconnects_ += source_.connection.counters().reconnects;
         if (!confirmed_ && problem_.empty())
             problem_ = "source: the connection did not close cleanly";
@@ -589,9 +547,9 @@ private:
             if (n != 0)
                 text += std::format(", {} {}", grouped(n), where);
         };
+        part(t.expired, "of them without their expiry time, which had passed");
         part(t.in_both, "reached the target and were also delivered again by the source");
-        part(t.expired, "expired and left in the source");
-        part(t.returned - t.expired, "returned to the source");
+        part(t.returned, "returned to the source");
         part(t.unknown, "returned to the source and perhaps also in the target");
         if (remaining_)
             text += std::format("; the source has {}", grouped(*remaining_));
@@ -621,14 +579,12 @@ private:
     move_end source_;
     move_end target_;
     client::receiver receiver_;
-    std::optional<outage_watch> outages_;  // of the source
     std::optional<move_target> writer_;
     std::optional<interrupt> stop_;
     std::optional<move_pipeline> pipeline_;
     std::optional<std::uint64_t> remaining_;
     std::uint64_t reconnects_ = 0;
-    bool limits_deliveries_ = false;  // the source
-    bool confirmed_ = false;          // the source has processed every settlement
+    bool confirmed_ = false;  // the source has processed every settlement
     std::chrono::duration<double> took_{0};
     std::string problem_;
 };

@@ -18,7 +18,7 @@ namespace sluice::tools {
 ///
 /// Promises, tested through move_plan:
 ///  1. If the listings are whole and every message returns at once, none moves more than 3 times,
-///     or 4 times if others have expired.
+///     or 4 times if the first move changes it.
 ///  2. A producer with a steady rate is never taken for a route, whenever it stops.
 class route_check {
 public:

@@ -1,4 +1,4 @@
-// Whether a drain that found nothing shows an empty queue, as a state machine without I/O.
+// Whether the source of `recv` or `move` is really empty, as a state machine without I/O.
 #pragma once
 
 #include "tools/common/source_report.hpp"
@@ -6,6 +6,7 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 namespace sluice::tools {
 
@@ -17,8 +18,10 @@ namespace sluice::tools {
 ///     had ended every cut link, which a broker that counts no consumers must do in `hold_time`.
 ///  2. It comes with the second such report after the last other consumer's end, or for such a
 ///     broker after `hold_time`.
-///  3. `withheld` means that no report was clean, and no message came, for withheld_for_max.
-///  4. No wait for cut links lasts longer than twice `hold_time`, whatever is cut meanwhile.
+///  3. `withheld` means that no report was clean, and no message came, for withheld_for_max. Ready
+///     messages do not count while a cut link may own them, as the consumer of their group.
+///  4. No wait for cut links lasts longer than twice `hold_time`. A further cut starts that time
+///     again only if a message has come since the cut before it.
 class drain_end {
 public:
     using time_point = std::chrono::steady_clock::time_point;
@@ -35,8 +38,17 @@ public:
 
     explicit drain_end(std::chrono::milliseconds hold_time) : hold_time_{hold_time} {}
 
-    void on_message() noexcept { withheld_since_.reset(); }
-    void on_cut(time_point now) noexcept { cut_at_ = now; }
+    void on_message() noexcept
+    {
+        withheld_since_.reset();
+        has_delivered_ = true;
+    }
+    void on_cut(time_point now) noexcept
+    {
+        cut_at_ = now;
+        if (std::exchange(has_delivered_, false))
+            waits_since_.reset();
+    }
     /// The cut links hold nothing that could come back.
     void on_links_ended() noexcept
     {
@@ -48,7 +60,7 @@ public:
     /// @param report requested after a drain that found nothing
     ruling on_report(source_report const& report, time_point now) noexcept
     {
-        if (!report.answered || report.ready > 0u) {
+        if (!report.answered || (report.ready > 0u && !cut_at_)) {
             withheld_since_ = withheld_since_.value_or(now);
             return now - *withheld_since_ > withheld_for_max ? ruling::withheld
                                                              : ruling::drain_again;
@@ -71,6 +83,7 @@ private:
     std::optional<time_point> withheld_since_;
     std::optional<time_point> cut_at_;
     std::optional<time_point> waits_since_;  // for the cut links
+    bool has_delivered_ = false;             // since the latest cut
 };
 
 }  // namespace sluice::tools
