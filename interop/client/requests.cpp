@@ -1,5 +1,6 @@
 // The requester, the responder and structs with other libraries, through a broker. Runs under
 // interop/with-broker.
+#include "support/eventually.hpp"
 #include "support/recorded_log.hpp"
 
 #include <sluice/client/client.hpp>
@@ -197,6 +198,25 @@ TEST_F(BrokerJResponder, BacksOffWhenItsHandlerRejects)
         ++failures;
         request.reject({.condition = condition::not_allowed});
     }});
+}
+
+TEST_F(BrokerJResponder, ServesAGoodRequestWithoutWaitingForTheRepeatsOfBadOnes)
+{
+    constexpr int bad = 300;
+    auto const to = connection.open_sender(queue);
+    for (int i = 0; i < bad; ++i) to.send("bad " + std::to_string(i));
+    std::atomic<std::uint32_t> received{0};
+    to.send("good");
+    auto const serving =
+        client::responder::open(connection.begin(), queue, [&](client::incoming_request const& r) {
+            if (r.message().body_text() != "good")
+                return r.reject({.condition = condition::not_allowed});
+            received = r.delivery().id().value();
+            r.reply({});
+        });
+    EXPECT_TRUE(eventually([&] { return received > 0; }, 120s));
+    EXPECT_LT(received, 20U * bad) << "the broker's deliveries before it";
+    serving.stop();
 }
 
 struct BrokerJRejections : rig, testing::Test {};

@@ -256,7 +256,7 @@ std::vector<long> pauses(client::detail::custody after_a_try, bool return_is_cou
     for (int tries = 0; tries <= 8; ++tries) {
         auto const failed_at = now;
         auto step = queue.next(now);
-        if (tries == 0 || after_a_try == client::detail::custody::returned)
+        if (tries == 0 || after_a_try == client::detail::custody::released)
             step = queue.on_arrival({.identity = same}, now);
         while (step.what != retry_queue::action::run) step = queue.next(now = queue.deadline(now));
         if (tries > 0)
@@ -273,9 +273,9 @@ TEST(ConsumerDefaults, DoubleThePauseOfARetryAndQuadrupleThatOfAReturn)
     using client::detail::custody;
     EXPECT_EQ(pauses(custody::here),
               (std::vector<long>{50, 100, 200, 400, 800, 1'600, 3'200, 5'000}));
-    EXPECT_EQ(pauses(custody::returned),
+    EXPECT_EQ(pauses(custody::released),
               (std::vector<long>{50, 200, 800, 3'200, 12'800, 51'200, 204'800, 600'000}));
-    EXPECT_EQ(pauses(custody::returned, false),
+    EXPECT_EQ(pauses(custody::released, false),
               (std::vector<long>{50, 200, 800, 3'200, 5'000, 5'000, 5'000, 5'000}));
 }
 
@@ -292,12 +292,14 @@ TEST(ConsumerWithoutKeepFailed, LetsTheBrokerDeadLetterMorePoisonThanCanBeHeld)
     }
 }
 
-std::ptrdiff_t rejected_in_an_outage(std::uint32_t attempts_max, clock_time probe_interval)
+std::ptrdiff_t rejected_in_an_outage(std::uint32_t attempts_max, clock_time probe_interval,
+                                     std::uint32_t delivered_before = 0)
 {
     scenario const s{
         .rules = {.workers = 8, .probe_interval = probe_interval, .attempts_max = attempts_max},
+        .shows_count = true,
         .has_ids = true,
-        .jobs = std::vector<job>(3'000),
+        .jobs = std::vector<job>(3'000, {.delivered_before = delivered_before}),
         .outages = {{0s, 1min}}};
     auto const seen = world{s}.run(1min, [](observations const&) { return false; });
     EXPECT_EQ(count_good(s, seen, is_pending), 0u);
@@ -312,6 +314,22 @@ TEST(ConsumerDefaults, RejectNoMoreInAnOutageOfAMinuteThanTheGuideSays)
     EXPECT_EQ(rejected_in_an_outage(10, 50ms), 0);
     EXPECT_LE(rejected_in_an_outage(1, 1s), 135);
     EXPECT_EQ(rejected_in_an_outage(3, 1s), 0);
+    EXPECT_LE(rejected_in_an_outage(3, 50ms, 1), 1'300);
+    EXPECT_EQ(rejected_in_an_outage(10, 50ms, 1), 0);
+}
+
+TEST(ConsumerDefaults, BrakeAHandlerThatModifiesButNotOneThatReleases)
+{
+    using client::detail::custody;
+    auto const taken_at_once = [](custody where) {
+        retry_queue queue{{}};
+        std::uint64_t taken = 0;
+        while (taken < 1'000 && queue.next(0s).what == retry_queue::action::take)
+            queue.on_failure(queue.on_arrival({}, 0s).message, {.fingerprint = ++taken}, where, 0s);
+        return taken;
+    };
+    EXPECT_EQ(taken_at_once(custody::modified), 65u);
+    EXPECT_EQ(taken_at_once(custody::released), 1'000u);
 }
 
 TEST(ConsumerDefaults, RejectBadMessagesPromptlyIfGoodOnesHavePassedThem)

@@ -105,9 +105,9 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
     auto const is_retried = returns || result == "throws" || result == "rolls back";
     if (is_retried || result.ends_with("throws")) {
         ++failed_tries_;
-        if (!returns && !run_)
+        if (result != "releases" && !run_)
             run_.emplace();
-        run_length_ += !returns && j.tries == 1 ? 1 : 0;
+        run_length_ += result != "releases" && j.tries == 1 ? 1 : 0;
         latest_failure_ = {};
         has_failed_slowly_ |= began.elapsed() > 25ms;
     } else if (result != "rejects") {

@@ -75,8 +75,9 @@ handling handling_of(delivery const& d)
     auto const kind = engine::kind_of(given);
     if (kind != outcome_kind::released && kind != outcome_kind::modified)
         return kind == outcome_kind::rejected ? handling::rejected : handling::accepted;
-    return is_undeliverable_here(given) || !return_facts_of(d).comes_again() ? handling::refused
-                                                                             : handling::returned;
+    if (is_undeliverable_here(given) || !return_facts_of(d).comes_again())
+        return handling::refused;
+    return kind == outcome_kind::released ? handling::released : handling::modified;
 }
 
 bool is_in_undecided_transaction(delivery const& d) noexcept
@@ -123,8 +124,8 @@ consumer_source::consumer_source(receiver_core& link, consumer_options const& op
 bool consumer_source::repeats(delivery const& running, message_identity const& arrived) const
 {
     auto const done = handling_of(running);
-    auto const has_left = done == handling::returned || done == handling::rolled_back
-                          || delivery_core::of(running).withdrawn
+    auto const has_left = done == handling::released || done == handling::modified
+                          || done == handling::rolled_back || delivery_core::of(running).withdrawn
                           || (is_in_undecided_transaction(running) && arrived.came_before);
     return has_left && arrived.redelivered.value_or(true)
            && identify(running).fingerprint == arrived.fingerprint;

@@ -23,8 +23,9 @@ enum class handling : std::uint8_t {
     none,
     accepted,
     rejected,
-    refused,      ///< it has given the message back, and will not get it again
-    returned,     ///< with release() or modify()
+    refused,  ///< it has given the message back, and will not get it again
+    released,
+    modified,
     rolled_back,  ///< whatever the outcome in the transaction was
 };
 /// In a transaction that is undecided, the outcome counts as given.

@@ -668,8 +668,10 @@ void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
         return on_failure(lock, message, d, cause, custody_of(d));
     }
     auto const done = handling_of(d);
-    if (done == handling::returned)
-        return on_failure(lock, message, d, "called release() or modify()", custody::returned);
+    if (done == handling::released)
+        return on_failure(lock, message, d, "called release()", custody::released);
+    if (done == handling::modified)
+        return on_failure(lock, message, d, "called modify()", custody::modified);
     if (done == handling::rolled_back && return_facts_of(d).comes_again())
         return on_failure(lock, message, d, after_rollback, custody_of(d));
     std::ignore = d.try_accept();  // unless the handler has settled it

@@ -134,6 +134,7 @@ responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> r
     : from{std::move(requests)}, status{replies->status()}
 {
     std::shared_ptr<void> reports_end{nullptr, [to = status](void*) { to->on_handler_gone(); }};
+    receiver_core::of(from).unsettled().failed().delay_all_repeats();
     from.on_message([reports_end = std::move(reports_end), replies = std::move(replies),
                      h = std::move(h), skips_expired](delivery d) {
         auto asked = std::make_shared<incoming_request::state>(std::move(d), replies);

@@ -47,7 +47,7 @@ void failure_memory::remember(message_identity const& message, failure_history c
 std::optional<failure_history> failure_memory::recall(message_identity const& message,
                                                       clock_time now)
 {
-    while (!empty() && now - records_.begin()->second.since > lifetime)
+    while (!empty() && now - records_.begin()->second.since > lifetime_)
         erase(records_.begin()->first);
     if (!message.redelivered.value_or(true))
         return std::nullopt;

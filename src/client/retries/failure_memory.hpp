@@ -49,9 +49,11 @@ struct failure_history {
 class failure_memory {
 public:
     /// While any record exists, each arrival costs a hash of its message.
-    static constexpr clock_time lifetime = std::chrono::hours{24};
-
-    explicit failure_memory(std::size_t records_max) noexcept : records_max_{records_max} {}
+    explicit failure_memory(std::size_t records_max,
+                            clock_time lifetime = std::chrono::hours{24}) noexcept
+        : records_max_{records_max}, lifetime_{lifetime}
+    {
+    }
 
     bool empty() const noexcept { return records_.empty(); }
     void remember(message_identity const& message, failure_history const& history, clock_time now);
@@ -69,6 +71,7 @@ private:
     void erase(std::uint64_t number);
 
     std::size_t records_max_;
+    clock_time lifetime_;
     std::uint64_t next_number_ = 0;
     std::map<std::uint64_t, record> records_;                  // by number
     std::set<std::pair<std::uint64_t, std::uint64_t>> index_;  // fingerprint and number

@@ -10,7 +10,8 @@ namespace sluice::client::detail {
 /// The retries' share of the workers, and the brake. It knows no single message. Pure state
 /// machine.
 ///
-/// A *run* consists of the first tries that have failed since the latest success.
+/// A *run* consists of the first tries that have failed since the latest success. Those of
+/// redeliveries that count as retries apply the brake only to retries.
 class retry_pace {
 public:
     explicit retry_pace(retry_rules const& rules) noexcept
@@ -46,7 +47,7 @@ public:
         if (must_await_rest())
             resting_.erase(resting_.begin());
         ++retries_;
-        if (is_braking())
+        if (run_.length + run_.redeliveries >= retry_rules::brake_after)
             run_.next_retry = now + probe_interval_;
     }
     /// The program has begun a retry by itself. @pre its workers are unknown
@@ -60,13 +61,17 @@ public:
         if (seats_ == SIZE_MAX && resting_.size() > 1)
             resting_.erase(resting_.begin());
     }
-    void on_first_failure() noexcept { ++run_.length; }
+    void on_first_failure(bool counts_as_retry) noexcept
+    {
+        ++(counts_as_retry ? run_.redeliveries : run_.length);
+    }
     void on_success() noexcept { run_ = {}; }
 
 private:
     struct run {
         std::size_t length = 0;
-        clock_time next_first_try{};  ///< these two stay 0 until the brake applies
+        std::size_t redeliveries = 0;  ///< that `length` leaves out
+        clock_time next_first_try{};   ///< these two stay 0 until the brake applies
         clock_time next_retry{};
     };
 

@@ -253,8 +253,9 @@ failure_verdict retry_queue::on_failure(slot message, message_identity identity,
     auto const was_kept = held_.stage_of(message) == stage::retrying;
     if (was_kept)
         pace_.on_retry_failed(now - started.value_or(known.started), now);  // (4)
-    else if (where != custody::returned)  // Programs return messages to skip them.
-        pace_.on_first_failure();         // (5)
+    // Programs release messages to skip them.
+    if (known.past.failures == 0 && where != custody::released)
+        pace_.on_first_failure(was_kept);  // (5, 6)
     held_.move_to(message, stage::none);
     known.identity = identity;
     count_failure(known.past, identity, where, now);
@@ -264,26 +265,27 @@ failure_verdict retry_queue::on_failure(slot message, message_identity identity,
 void retry_queue::on_late_rollback(message_identity const& identity, failure_history past,
                                    clock_time now)
 {
-    count_failure(past, identity, custody::returned, now);
+    count_failure(past, identity, custody::modified, now);
     memory_.remember(identity, past, now);
 }
 
 void retry_queue::count_failure(failure_history& past, message_identity const& identity,
                                 custody where, clock_time now) const
 {
-    if (where != custody::returned)
+    auto const is_on_purpose = where == custody::released || where == custody::modified;
+    if (!is_on_purpose)
         past.attempts = std::max<std::uint64_t>(past.attempts, identity.delivery_count) + 1;
     if (past.failures++ == 0)
         past.first_failure = now;
     past.is_in_log = where == custody::in_log;
     past.due = now + rules_.pause.after(past.failures);  // (2)
-    if (where != custody::rolled_back && where != custody::returned)
+    if (where != custody::rolled_back && !is_on_purpose)
         return;
     // The long pause saves deliveries, so a release that uses none keeps to the usual limit. (7)
     auto const pause =
         retry_rules::return_pause.delay(std::max(past.returns++, identity.delivery_count));
     auto const is_free =
-        where == custody::returned && !identity.return_was_counted && identity.delivery_count == 0;
+        is_on_purpose && !identity.return_was_counted && identity.delivery_count == 0;
     past.due = now + (is_free ? std::min(pause, rules_.pause.max) : pause);
 }
 
@@ -297,7 +299,7 @@ failure_verdict retry_queue::place_failed(slot message, custody where, bool was_
     }
     if (where == custody::rolled_back && rules_.prefetches_one)
         order_.begin_search(held_.in(stage::ready).rows().size());
-    if (where == custody::rolled_back || where == custody::returned
+    if (where == custody::rolled_back || where == custody::released || where == custody::modified
         || where == custody::withdrawn) {
         send_away(message, now);
         return failure_verdict::gone;

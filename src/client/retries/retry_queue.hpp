@@ -15,7 +15,8 @@ enum class custody : std::uint8_t {
     presettled,   ///< here, and it cannot go back
     consumed,     ///< the handler has accepted or rejected it
     rolled_back,  ///< it has gone back, which can cost a delivery
-    returned,     ///< the same on purpose, which uses no attempt
+    released,     ///< the same on purpose, which uses no attempt
+    modified,     ///< the same, and the program calls it a failure
     withdrawn,    ///< the broker has taken back this one delivery
     lost,         ///< with all others, so the broker's order decides again
 };

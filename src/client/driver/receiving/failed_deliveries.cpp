@@ -107,7 +107,12 @@ void failed_deliveries::repeat_rejection(delivery_ref const& d, message_identity
     d->answered = d->counted = true;
     d->outcome = outcome_kind::rejected;
     d->set_outcome_state(encoded(delivery_state{rejected{}}));
-    if (identity.delivery_count < prompt_rejections_max || is_ending()
+    auto const is_endless = identity.delivery_count >= prompt_rejections_max;
+    if (is_endless && !std::exchange(has_reported_repeats_, true))
+        link_.warn("repeated rejections",
+                   ": a rejected message has come again " + std::to_string(identity.delivery_count)
+                       + " times, and stays in the queue; set the queue's maximumDeliveryAttempts");
+    if ((!is_endless && !delays_all_repeats_) || is_ending()
         || returning_.size() >= credit_ledger::retried_max)
         return link_.unsettled().settle(d);
     return_later(d);

@@ -20,6 +20,8 @@ public:
     void on_dropped(delivery_ref const& d);
     /// The application has rejected it. @pre the source delivers it again
     void on_rejected(delivery_core const& d);
+    /// For requests, which must not wait behind repeats. Any thread.
+    void delay_all_repeats() noexcept { delays_all_repeats_ = true; }
     /// Restores the count of a message that has failed before, or repeats its rejection.
     /// @returns whether the application is to get it
     bool screen(delivery_ref const& d) { return !known_ || recognise(d); }
@@ -44,7 +46,8 @@ private:
         /// The keys of the kept deliveries that count against a fixed prefetch.
         std::set<std::uint64_t> in_prefetch{};
         failure_memory dropped{4'096};
-        failure_memory rejected{credit_ledger::retried_max};
+        /// The redelivery is prompt. A later one is more likely a replay of the dead letter.
+        failure_memory rejected{credit_ledger::retried_max, std::chrono::minutes{1}};
         undecided_work rejected_in_transactions{};
     };
 
@@ -77,6 +80,8 @@ private:
     timer return_{[this] { return_all(); }};
     io::backoff return_delays_;
     clock_time returned_at_{0};
+    std::atomic<bool> delays_all_repeats_{false};
+    bool has_reported_repeats_ = false;
 };
 
 }  // namespace sluice::client::detail
