@@ -50,14 +50,12 @@ asio::awaitable<void> serve(std::string url, std::string input, std::string outp
         co_await connection.async_consume(client::queue_address(input), handle, options);
 
     // Run until a signal comes or the consumer ends, for example because its queue was deleted.
-    auto const ended = orders.ended();
-    ended.async_next(asio::bind_executor(executor, [signals](auto&&...) { signals->cancel(); }));
+    orders.async_wait(asio::bind_executor(executor, [signals](auto) { signals->cancel(); }));
     client::error_code error;
-    if (!orders.error())
-        co_await signals->async_wait(asio::redirect_error(asio::use_awaitable, error));
+    co_await signals->async_wait(asio::redirect_error(asio::use_awaitable, error));
     auto const failure = orders.error() ? orders.error() : results.error();
 
-    // The stop can time out during an outage. The close then ends the handlers' sends.
+    // After its timeout, for example in an outage, the stop cancels the handlers.
     co_await orders.async_stop(25s, asio::redirect_error(asio::use_awaitable, error));
     co_await connection.async_close();
     if (failure)

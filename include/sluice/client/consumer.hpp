@@ -10,6 +10,7 @@
 #include <chrono>
 #include <functional>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <type_traits>
 #include <variant>
@@ -69,15 +70,29 @@ using consumer_function = unique_handler<void(delivery const&)>;
 using consumer_coroutine = unique_handler<boost::asio::awaitable<void>(delivery const&)>;
 using consumer_handler = std::variant<consumer_function, consumer_coroutine>;
 
+/// It lives as long as the delivery.
+SLUICE_EXPORT std::stop_token const& stop_token_of(delivery const& d);
+
 /// @tparam Result a parameter, so that only programs with a consumer compile the variant
 template <class Handler, class Result = consumer_handler>
 Result as_consumer_handler(Handler handler)
 {
     constexpr bool takes_delivery = std::is_invocable_v<Handler&, delivery const&>;
-    static_assert(takes_delivery,
+    constexpr bool takes_token =
+        std::is_invocable_r_v<void, Handler&, delivery const&, std::stop_token const&>;
+    static_assert(takes_delivery || takes_token,
                   "a consumer's handler takes a client::delivery const&; call its message()");
-    if constexpr (!takes_delivery) {
+    if constexpr (!takes_delivery && !takes_token) {
         return {};  // Avoids further errors.
+    } else if constexpr (!takes_delivery) {
+        static_assert(
+            std::is_void_v<std::invoke_result_t<Handler&, delivery const&, std::stop_token const&>>,
+            "a handler that takes a stop token returns void; a coroutine is cancelled instead");
+        unique_handler<void(delivery const&, std::stop_token const&)> held{std::move(handler)};
+        if (!held)
+            return {};
+        return Result{std::in_place_type<consumer_function>,
+                      [f = std::move(held)](delivery const& d) { f(d, stop_token_of(d)); }};
     } else if constexpr (std::is_same_v<std::invoke_result_t<Handler&, delivery const&>,
                                         boost::asio::awaitable<void>>) {
         return Result{std::in_place_type<consumer_coroutine>, std::move(handler)};
@@ -102,8 +117,9 @@ public:
     explicit operator bool() const noexcept { return valid(); }
 
     /// Graceful shutdown: starts no more handlers, waits for those that are running, and returns
-    /// the other messages to the broker. After `timeout`, or when cancelled, it detaches at once
-    /// and fails. A handler may call it.
+    /// the other messages to the broker. After `timeout`, or when cancelled, it detaches at once,
+    /// cancels the coroutine handlers, triggers the stop token of the others, and fails. A handler
+    /// may call it.
     template <detail::token Token = default_token>
     auto async_stop(any_duration timeout = default_timeout, Token&& token = {}) const
     {
@@ -117,7 +133,7 @@ public:
         return async_stop(default_timeout, std::forward<Token>(token));
     }
     /// Blocks until the running handlers have returned and the other messages are back with the
-    /// broker. After `timeout`, it detaches at once and throws.
+    /// broker. After `timeout`, it interrupts the handlers as async_stop() does, and throws.
     ///
     /// One exception, also for async_stop(): it does not wait for a handler that has settled its
     /// message and has then been blocked in a Sluice call for 0.5 s. Call wait() or
@@ -137,6 +153,16 @@ public:
     /// @throws boost::system::system_error with the cause, unless this side has stopped or closed
     /// it
     void wait() const;
+    /// The same, but a stop request makes it call stop(timeout) first. No handler runs after it has
+    /// returned. @throws boost::system::system_error also if that stop fails
+    void wait(std::stop_token const& stop_request, any_duration timeout = default_timeout) const;
+    /// Completes when wait() would return. Cancelling it does not stop the consumer.
+    template <detail::token Token = default_token>
+    auto async_wait(Token&& token = {}) const
+    {
+        return detail::initiate<>(get_executor(), std::forward<Token>(token),
+                                  [self = *this](auto r) { self.start_wait(std::move(r)); });
+    }
     /// Why it ended; null before.
     failure_ptr error() const;
     consumer_counters status() const noexcept;
@@ -149,6 +175,7 @@ private:
     {
     }
     void start_stop(milliseconds timeout, detail::reply_ptr<> r) const;
+    void start_wait(detail::reply_ptr<> r) const;
 
     std::shared_ptr<detail::consumer_core> core_;
 };

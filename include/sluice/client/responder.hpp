@@ -6,6 +6,7 @@
 #include <sluice/client/session.hpp>
 #include <sluice/export.hpp>
 
+#include <concepts>
 #include <functional>
 
 namespace sluice::client {
@@ -39,8 +40,7 @@ public:
     /// is released. A request without reply-to is accepted, and nothing is sent.
     /// @throws boost::system::system_error with error::invalid_argument if the standard forbids `m`
     void reply(sluice::message m) const;
-    /// The request cannot be processed, now or later. Where the broker redelivers a rejected
-    /// message, the rejection waits for a backoff.
+    /// The request cannot be processed, now or later.
     void reject(amqp_error why) const;
     template <detail::string_like Text>
     void reject(Text const& why) const
@@ -50,6 +50,7 @@ public:
 
 private:
     friend class detail::responder_core;
+    friend class responder;
     struct state;
     explicit incoming_request(std::shared_ptr<state> s) noexcept : state_{std::move(s)} {}
     std::shared_ptr<state> state_;
@@ -58,6 +59,19 @@ private:
 namespace detail {
 using request_handler = unique_handler<void(incoming_request)>;
 using request_function = unique_handler<sluice::message(sluice::message const&)>;
+using request_coroutine = unique_handler<boost::asio::awaitable<void>(incoming_request)>;
+using reply_coroutine =
+    unique_handler<boost::asio::awaitable<sluice::message>(sluice::message const&)>;
+
+template <class Serve>
+concept serves_by_coroutine =
+    is_instance_of<std::invoke_result_t<Serve&, incoming_request>, boost::asio::awaitable>;
+template <class Serve>
+concept replies_by_coroutine =
+    !std::invocable<Serve&, incoming_request>
+    && is_instance_of<std::invoke_result_t<Serve&, sluice::message const&>, boost::asio::awaitable>;
+template <class Serve>
+concept coroutine_server = serves_by_coroutine<Serve> || replies_by_coroutine<Serve>;
 }  // namespace detail
 
 /// Serves requests from one address. A handle; copies refer to the same one. Thread-safe. Once the
@@ -87,7 +101,17 @@ public:
     [[nodiscard]] static responder open(session const& on, std::string const& address,
                           detail::request_function f, responder_options options = {});
 
-    /// The asynchronous form; `serve` is a `handler` or a `function`. Cancelling detaches what was
+    /// The same for a coroutine that returns `asio::awaitable<message>` or `asio::awaitable<void>`.
+    /// As many run at once as the prefetch allows, so that must be fixed. A stop's timeout cancels
+    /// them.
+    template <detail::coroutine_server Serve>
+    [[nodiscard]] static responder open(session const& on, std::string const& address, Serve serve,
+                                        responder_options options = {})
+    {
+        return open_coroutine(on, address, as_handler(std::move(serve)), std::move(options));
+    }
+
+    /// The asynchronous form; `serve` is a `handler`, a `function` or a coroutine. Cancelling detaches what was
     /// attached.
     template <class Serve, detail::token Token = default_token>
     static auto async_open(session const& on, std::string address, Serve serve,
@@ -97,7 +121,8 @@ public:
             on.get_executor(), std::forward<Token>(token),
             [on, a = std::move(address), h = std::move(serve),
              o = std::move(options)](detail::reply_ptr<responder> r) mutable {
-                start_open(on, std::move(a), as_handler(std::move(h)), std::move(o), std::move(r));
+                start_open(on, std::move(a), as_handler(std::move(h)), std::move(o),
+                           detail::coroutine_server<Serve>, std::move(r));
             });
     }
     /// The same for queue_address() and topic_address().
@@ -168,8 +193,19 @@ public:
 private:
     static detail::request_handler as_handler(detail::request_handler h) { return h; }
     static detail::request_handler as_handler(detail::request_function f);
+    template <detail::coroutine_server Serve>
+    static detail::request_handler as_handler(Serve serve)
+    {
+        using held = std::conditional_t<detail::serves_by_coroutine<Serve>,
+                                        detail::request_coroutine, detail::reply_coroutine>;
+        return spawning(held{std::move(serve)});
+    }
+    static detail::request_handler spawning(detail::request_coroutine f);
+    static detail::request_handler spawning(detail::reply_coroutine f);
+    static responder open_coroutine(session const& on, std::string const& address,
+                                    detail::request_handler h, responder_options options);
     static void start_open(session const& on, std::string address, detail::request_handler h,
-                           responder_options options, detail::reply_ptr<responder> r);
+                           responder_options options, bool spawns, detail::reply_ptr<responder> r);
     void start_stop(milliseconds timeout, detail::reply_ptr<> r) const;
 
     std::shared_ptr<detail::responder_core> core_;

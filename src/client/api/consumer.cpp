@@ -33,6 +33,11 @@ std::string fault_in_consumer(consumer_handler const& handler, consumer_options 
 
 }  // namespace
 
+std::stop_token const& stop_token_of(delivery const& d)
+{
+    return delivery_core::of(d).link->handlers()->stop_token();
+}
+
 void consumer_core::open(connection const& on, consumer_handler handler, consumer_options options,
                          reply_ptr<consumer> r)
 {
@@ -175,10 +180,39 @@ notifications<failure_ptr> consumer::ended() const
 {
     return notifications<failure_ptr>{core_->ends()};
 }
+void consumer::start_wait(detail::reply_ptr<> r) const
+{
+    auto const cancelling = detail::step_canceller::of(r.get(), true);
+    auto ended = [link = core_->link().self(), r = std::move(r)](
+                     std::error_code code, failure_ptr why, failure_ptr const& cause) mutable {
+        if (!code && cause->code != sluice::error::closed_locally)
+            return link->complete(std::move(r), cause->code, cause);
+        link->complete(std::move(r), code, std::move(why));
+    };
+    auto const ends = core_->ends();
+    ends->start_next(detail::continue_with<failure_ptr>(std::move(ended), cancelling), ends);
+}
 void consumer::wait() const
 {
     if (auto const why = ended().next().value(); why->code != sluice::error::closed_locally)
         net::throw_error(why->code, why->text);
+}
+void consumer::wait(std::stop_token const& stop_request, any_duration timeout) const
+{
+    try {
+        return async_wait(until_stopped{stop_request});
+    } catch (boost::system::system_error const&) {
+        if (!stop_request.stop_requested())
+            throw;
+    }
+    try {
+        stop(timeout);
+    } catch (boost::system::system_error const&) {
+        if (!core_->workers().runs_coroutines())  // Those have returned, or will never resume.
+            wait();
+        throw;
+    }
+    wait();
 }
 failure_ptr consumer::error() const { return core_->failure(); }
 consumer_counters consumer::status() const noexcept { return core_->workers().counters(); }

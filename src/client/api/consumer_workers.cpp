@@ -3,9 +3,8 @@
 
 #include "client/driver/user_values.hpp"
 #include "client/retries/retry_status.hpp"
+#include "client/threads/spawn_handler.hpp"
 #include "io/memory_limit.hpp"
-
-#include <boost/asio/co_spawn.hpp>
 
 namespace sluice::client::detail {
 namespace {
@@ -620,12 +619,7 @@ void consumer_workers::run_function(guard& lock, slot message)
 void consumer_workers::spawn_coroutine(guard& lock, lease const& alive, slot first)
 {
     lock.unlock();
-    auto const held = gate::hold(link_.handlers(), link_.completions()->get_executor());
-    boost::asio::co_spawn(held.executor, run_coroutines(alive, first),
-                          [alive, running = held.running](std::exception_ptr const& own_fault) {
-                              if (own_fault)
-                                  std::rethrow_exception(own_fault);
-                          });
+    spawn_handler(link_.handlers(), *link_.completions(), run_coroutines(alive, first), alive);
     lock.lock();
 }
 
@@ -658,6 +652,10 @@ boost::asio::awaitable<void> consumer_workers::run_coroutines(lease alive, slot 
 void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
                                  std::exception_ptr thrown)
 {
+    if (link_.handlers()->is_interrupted() && !d.answered()) [[unlikely]] {
+        thrown = nullptr;
+        return on_interrupted(lock, message);
+    }
     if (thrown) {
         std::string cause;
         try {  // Its destructor is the application's code, and runs before the lock is taken.
@@ -690,6 +688,16 @@ void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
     if (std::exchange(last_success_tick_, now) != now)
         last_success_ = std::chrono::system_clock::now();
     queue_.on_success(message, now);
+}
+
+/// The handler may have returned or thrown only because of that, which is no result.
+void consumer_workers::on_interrupted(guard& lock, slot message)
+{
+    lock.lock();
+    if (is_broken_)
+        return;
+    queue_.on_lost(message, read_clock());
+    send_back(lock, message, return_cause::link_end);
 }
 
 void consumer_workers::watch_transaction(slot message, delivery const& d)

@@ -34,6 +34,7 @@ public:
     consumer_counters counters() const noexcept;
     /// Whether the caller is one of its handlers.
     bool runs_here() const noexcept;
+    bool runs_coroutines() const noexcept { return is_coroutine_; }
 
 private:
     using guard = std::unique_lock<std::mutex>;
@@ -87,7 +88,8 @@ private:
     void log_rejection(delivery const& d, std::string const& cause);
     void log_failure(slot message, std::string const& cause, custody where,
                      failure_verdict verdict);
-    /// These two take the lock.
+    /// These three take the lock.
+    void on_interrupted(guard& lock, slot message);
     void on_result(guard& lock, slot message, delivery const& d, std::exception_ptr thrown);
     void on_failure(guard& lock, slot message, delivery const& d, std::string const& cause,
                     custody where);

@@ -39,7 +39,9 @@ public:
 private:
     using step = void (gated_close::*)();
 
-    bool cancelled() const { return cancelling_ && cancelling_->cancelled(); }
+    bool cancelled() const { return cancelling_ && !is_overdue_ && cancelling_->cancelled(); }
+
+    milliseconds time_left() const { return plan_.timeout - (read_clock() - began_); }
 
     void wait_then(step next)
     {
@@ -64,29 +66,61 @@ private:
     void end()
     {
         auto ended = [self = shared_from_this()](std::error_code code, failure_ptr why) {
-            self->code_ = code;
-            self->why_ = std::move(why);
-            if (code == error::timed_out && !self->plan_.waits_first)
-                self->wait_.expire();
-            self->wait_then(&gated_close::finish);
+            self->on_ended(code, std::move(why));
         };
+        if (plan_.connection && plan_.timeout - time_left() > handler_wait::grace)
+            end_at_timeout();
         std::exchange(plan_.end, nullptr)(continue_with<>(std::move(ended), cancelling_));
+    }
+
+    /// The handlers have used some of the time, and the end gets only the rest.
+    void end_at_timeout()
+    {
+        if (!cancelling_)
+            cancelling_ = std::make_shared<step_canceller>();
+        timer_ = std::make_shared<step_canceller>();
+        auto over = [self = shared_from_this()](std::error_code code, failure_ptr const&) {
+            if (code || self->cancelled())
+                return;
+            self->is_overdue_ = true;
+            self->cancelling_->cancel();
+        };
+        plan_.connection->start_sleep(std::max(time_left(), handler_wait::grace),
+                                      continue_with<>(std::move(over), timer_));
+    }
+
+    void on_ended(std::error_code code, failure_ptr why)
+    {
+        if (timer_)
+            timer_->cancel();
+        code_ = code;
+        why_ = std::move(why);
+        if (is_overdue_ && code == error::operation_aborted)
+            fail_as_late("the peer has not answered the close of the " + plan_.what);
+        // The end has woken the handlers that were blocked in its calls.
+        auto const has_waited = code == error::timed_out && !plan_.waits_first;
+        wait_.limit_to(has_waited ? milliseconds{} : std::max(time_left(), handler_wait::grace));
+        wait_then(&gated_close::finish);
+    }
+
+    void fail_as_late(std::string const& text)
+    {
+        why_ = net::detail::retry_allocation([&] { return make_failure(error::timed_out, text); });
+        code_ = why_->code;
     }
 
     void finish()
     {
-        if (!cancelled())
+        if (cancelled())
+            plan_.handlers->interrupt();
+        else
             wait_.report(*container_->log(), plan_.what);
         // The handler is also the cause if the end has timed out, because that waits for its
         // outcome.
         if ((!code_ || code_ == error::timed_out) && plan_.fails_if_outlasted
-            && wait_.is_outlasted(caller_)) {
-            why_ = net::detail::retry_allocation([this] {
-                return make_failure(error::timed_out,
-                                    "a handler of the " + plan_.what + " is still running");
-            });
-            code_ = why_->code;
-        }
+            && wait_.is_outlasted(caller_))
+            fail_as_late(net::detail::retry_allocation(
+                [this] { return "a handler of the " + plan_.what + " was still running"; }));
         reply_->set(code_, std::move(why_));
         if (plan_.connection)  // In a turn, this keeps it behind the calls that the close aborted.
             plan_.connection->answer(*plan_.completions, std::move(reply_));
@@ -97,7 +131,10 @@ private:
     std::shared_ptr<container_core> const container_;  // owns io_
     io_thread& io_;
     close_plan plan_;
-    std::shared_ptr<step_canceller> const cancelling_;
+    std::shared_ptr<step_canceller> cancelling_;
+    std::shared_ptr<step_canceller> timer_;  // of end_at_timeout()
+    std::atomic<bool> is_overdue_{false};    // that timer has cancelled the end
+    clock_time const began_ = read_clock();
     bool const blocks_;
     std::thread::id const caller_ = std::this_thread::get_id();
     /// A handler that starts an asynchronous close may go on to wait for it.

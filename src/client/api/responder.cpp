@@ -4,6 +4,7 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
+#include "client/threads/spawn_handler.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "codec/send_check.hpp"
 
@@ -36,6 +37,47 @@ void log_failed_request(delivery const& request, std::string_view cause)
                                          "the responder on '" + from.address()
                                              + "' rejects a request: "
                                              + printable(cause, cause_max));
+}
+
+/// @pre an exception is being handled
+void reject_for_exception(incoming_request const& r)
+{
+    std::string cause;
+    try {
+        throw;
+    } catch (std::exception const& e) {
+        cause = as_utf8(e.what());
+    } catch (...) {
+        cause = "the handler threw something that is not a std::exception";
+    }
+    log_failed_request(r.delivery(), cause);
+    r.reject({.condition = condition::internal_error, .description = std::move(cause)});
+}
+
+/// An exception destroys the request, so the receiver keeps it as for a plain handler.
+boost::asio::awaitable<void> serve_request(std::shared_ptr<request_coroutine> serve,
+                                           incoming_request r)
+{
+    auto const link = delivery_core::of(r.delivery()).link;
+    try {
+        auto const held = std::move(r);
+        co_await (*serve)(incoming_request{held});
+    } catch (...) {
+        if (!link->handlers()->is_interrupted())
+            link->core().container().report(std::current_exception());
+    }
+}
+
+/// A request whose handler was cancelled is not invalid, so it goes back to the broker.
+// NOLINTNEXTLINE(cppcoreguidelines-avoid-reference-coroutine-parameters): serve_request() owns it
+boost::asio::awaitable<void> reply_to(reply_coroutine const& answer, incoming_request r)
+{
+    try {
+        r.reply(co_await answer(r.message()));
+    } catch (...) {
+        if (!delivery_core::of(r.delivery()).link->handlers()->is_interrupted())
+            reject_for_exception(r);
+    }
 }
 
 /// Without the type, Artemis creates a missing reply queue as a topic, which drops the reply.
@@ -95,6 +137,7 @@ struct incoming_request::state {
     client::delivery delivery;  // released when the last handle goes
     sluice::message message;
     std::shared_ptr<detail::reply_route> replies;
+    std::weak_ptr<void> serving;  // the responder has ended when its last owner goes
     std::atomic<bool> answered{false};
 };
 
@@ -138,6 +181,7 @@ responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> r
     from.on_message([reports_end = std::move(reports_end), replies = std::move(replies),
                      h = std::move(h), skips_expired](delivery d) {
         auto asked = std::make_shared<incoming_request::state>(std::move(d), replies);
+        asked->serving = reports_end;
         auto const malformed = decode_leniently(asked->delivery.body(), asked->message);
         auto const may_have_ttl = malformed || asked->message.header.ttl;
         if (skips_expired && may_have_ttl && has_expired(asked->delivery))
@@ -157,12 +201,25 @@ responder responder::open(session const& on, std::string const& address, detail:
                           responder_options options)
 {
     return detail::wait_for<responder>(
-        [&](auto r) { start_open(on, address, std::move(h), std::move(options), std::move(r)); });
+        [&](auto r) { start_open(on, address, std::move(h), std::move(options), false, std::move(r)); });
+}
+
+responder responder::open_coroutine(session const& on, std::string const& address,
+                                    detail::request_handler h, responder_options options)
+{
+    return detail::wait_for<responder>(
+        [&](auto r) { start_open(on, address, std::move(h), std::move(options), true, std::move(r)); });
 }
 
 void responder::start_open(session const& on, std::string address, detail::request_handler h,
-                           responder_options options, detail::reply_ptr<responder> r)
+                           responder_options options, bool spawns, detail::reply_ptr<responder> r)
 {
+    if (spawns && (options.receiver.adaptive_prefetch
+                   || options.receiver.snd_settle_mode == sender_settle_mode::settled))
+        return detail::refuse(
+            *on.core_->completions(), std::move(r),
+            detail::refusal("a responder's coroutines are limited by its unsettled requests, so it "
+                            "cannot have adaptive_prefetch or take presettled ones"));
     auto const cancelling = detail::step_canceller::of(r.get(), true);
     options.receiver.source.address = std::move(address);
     options.sender.target.address.clear();
@@ -211,17 +268,28 @@ responder responder::open(session const& on, std::string const& address,
 detail::request_handler responder::as_handler(detail::request_function f)
 {
     return [f = std::move(f)](incoming_request const& r) {
-        std::string cause;
         try {
-            return r.reply(f(r.message()));
-        } catch (std::exception const& e) {
-            cause = detail::as_utf8(e.what());
+            r.reply(f(r.message()));
         } catch (...) {
-            cause = "the handler threw something that is not a std::exception";
+            detail::reject_for_exception(r);
         }
-        detail::log_failed_request(r.delivery(), cause);
-        r.reject({.condition = condition::internal_error, .description = std::move(cause)});
     };
+}
+
+detail::request_handler responder::spawning(detail::request_coroutine f)
+{
+    return [shared = std::make_shared<detail::request_coroutine>(std::move(f))](incoming_request r) {
+        auto const link = detail::delivery_core::of(r.delivery()).link;
+        auto serving = r.state_->serving.lock();
+        detail::spawn_handler(link->handlers(), *link->completions(),
+                              detail::serve_request(shared, std::move(r)), std::move(serving));
+    };
+}
+
+detail::request_handler responder::spawning(detail::reply_coroutine f)
+{
+    return spawning(detail::request_coroutine{
+        [f = std::move(f)](incoming_request r) { return detail::reply_to(f, std::move(r)); }});
 }
 
 std::uint64_t responder::served() const noexcept

@@ -253,7 +253,7 @@ void container_core::stop()
     handler_wait::settings how{
         .timeout = default_timeout, .except = std::this_thread::get_id(), .counts_queued = false};
     how.counts_replies = !options_.io_executor;  // In direct mode, nothing may be running the I/O.
-    how.loop = application_loop();
+    how.loop = options_.handler_executor;  // This thread may be the only one that runs it.
     handler_wait settling{gate_, how};
     settling.wait_here();                 // Running handlers can still settle.
     for (auto const& hook : stop_hooks_)  // The lists no longer change.
@@ -276,6 +276,7 @@ void container_core::stop()
         handler_wait running{gate_, how};
         running.wait_here();
         running.report(*log_, "container");
+        gate_->abandon_coroutines();
     }
     log_->close();
 }

@@ -16,13 +16,6 @@ constinit thread_local gate::entry* outermost_entry = nullptr;
 
 }  // namespace
 
-struct gate::coroutine {
-    std::atomic<gate const*> of{nullptr};  ///< null once it has returned
-    bool is_closing = false;               ///< guarded by that gate's mutex
-    std::uint64_t resumptions = 0;         ///< on its strand
-    std::weak_ptr<coroutine> self{};       ///< pending work on its executor is an owner
-};
-
 gate::coroutine*& gate::current_coroutine() noexcept
 {
     static constinit thread_local coroutine* current = nullptr;
@@ -64,15 +57,17 @@ public:
         on_.execute([whose = whose_, f = std::move(f)]() mutable {
             command_batch const together;
             ++whose->resumptions;
+            ++whose->executing;  // before the check, so that a close either stops it or sees it
             restorer const scope{std::exchange(current_coroutine(), whose.get())};
-            f();
+            if (!whose->is_abandoned || whose->of == nullptr)
+                f();
         });
     }
 
 private:
     struct restorer {
         coroutine* before;
-        ~restorer() { current_coroutine() = before; }
+        ~restorer() { --std::exchange(current_coroutine(), before)->executing; }
     };
 
     strand on_;
@@ -137,9 +132,57 @@ void gate::close() noexcept
     std::lock_guard const lock{mutex_};
     close_alone();
     closes_children_ = true;
-    if (runs_a_coroutine_here() && !std::exchange(current_coroutine()->is_closing, true))
-        ++coroutines_closing_;
+    if (runs_a_coroutine_here())
+        current_coroutine()->is_closing = true;
     for (auto& child : children_) child.close();
+}
+
+std::stop_token const& gate::stop_token()
+{
+    std::lock_guard const lock{mutex_};
+    if (!stop_source_.stop_possible()) {
+        stop_source_ = {};
+        stop_token_ = stop_source_.get_token();
+    }
+    return stop_token_;
+}
+
+void gate::add_to(interruption& all)
+{
+    std::lock_guard const lock{mutex_};
+    if (stop_source_.stop_possible() && !entries_.empty()) {
+        interrupted_ = true;
+        all.sources.push_back(stop_source_);
+    }
+    for (auto& each : coroutines_) {
+        if (each.is_closing || each.is_abandoned)
+            continue;
+        interrupted_ = true;
+        all.coroutines.push_back(each.shared_from_this());
+    }
+    for (auto& child : children_) child.add_to(all);
+}
+
+bool gate::interrupt() noexcept
+try {
+    interruption all;
+    add_to(all);
+    for (auto const& source : all.sources) source.request_stop();
+    for (auto const& each : all.coroutines)
+        net::detail::post_with_retries(each->on, [each] {
+            if (each->of != nullptr)
+                each->cancellation.emit(boost::asio::cancellation_type::terminal);
+        });
+    return !all.sources.empty() || !all.coroutines.empty();
+} catch (std::bad_alloc const&) {  // They count as handlers that ignore it.
+    return false;
+}
+
+void gate::abandon_coroutines() noexcept
+{
+    std::lock_guard const lock{mutex_};
+    for (auto& each : coroutines_) each.is_abandoned = !each.is_closing;
+    for (auto& child : children_) child.abandon_coroutines();
 }
 
 std::shared_ptr<void> gate::expect_report(std::shared_ptr<gate> const& of)
@@ -156,22 +199,19 @@ gate::pending_reply gate::begin_reply(std::shared_ptr<gate> const& of) noexcept
 
 gate::held_coroutine gate::hold(std::shared_ptr<gate> const& of, strand const& on)
 {
-    auto const held = std::make_shared<coroutine>();
+    auto const held = std::make_shared<coroutine>(on);
     held->of = of.get();
-    held->self = held;
     boost::asio::any_io_executor marking{coroutine_executor{on, held}};
     std::unique_lock lock{of->mutex_};
-    ++of->coroutines_;
+    of->coroutines_.push_back(*held);
     of->coroutines_thread_ = std::this_thread::get_id();
     lock.unlock();
     auto const leave = [of, held](void*) {
         std::lock_guard const leaving{of->mutex_};
         held->of = nullptr;
-        --of->coroutines_;
-        if (held->is_closing)
-            --of->coroutines_closing_;
+        of->coroutines_.erase(of->coroutines_.iterator_to(*held));
     };
-    return {std::move(marking), {of.get(), leave}};
+    return {std::move(marking), {of.get(), leave}, held->cancellation.slot()};
 }
 
 bool gate::runs_a_coroutine_here() const noexcept
@@ -184,7 +224,8 @@ std::pair<std::uint64_t, long> gate::coroutine_stamp() noexcept
     auto const* const running = current_coroutine();
     if (!running)  // The application has resumed it on another executor.
         return {};
-    return {running->resumptions, running->self.use_count()};
+    // Pending work on its executor is an owner.
+    return {running->resumptions, running->weak_from_this().use_count()};
 }
 
 bool gate::is_in_coroutine() noexcept
@@ -204,9 +245,13 @@ void gate::add_to(activity& sum, code up_to, std::thread::id except) const noexc
     std::lock_guard const lock{mutex_};
     sum.queued += queued_;
     sum.replies += replies_;
-    sum.working += coroutines_;
-    sum.closing += coroutines_closing_;
-    sum.here += coroutines_thread_ == except ? coroutines_ : 0;
+    for (auto const& each : coroutines_) {
+        if (each.is_abandoned && each.executing == 0)
+            continue;
+        ++sum.working;
+        sum.closing += each.is_closing ? 1 : 0;
+        sum.here += coroutines_thread_ == except ? 1 : 0;
+    }
     for (auto const& e : entries_) {
         if (e.kind_ > up_to || e.thread_ == except)
             continue;

@@ -4,6 +4,7 @@
 #include "client/threads/short_mutex.hpp"
 
 #include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/strand.hpp>
 #include <boost/intrusive/list.hpp>
 
@@ -11,8 +12,10 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <stop_token>
 #include <thread>
 #include <utility>
+#include <vector>
 
 namespace sluice::client::detail {
 
@@ -68,6 +71,16 @@ public:
     /// Leaves the descendants open: a link can still have its last messages to deliver.
     void close_alone() noexcept { closed_.store(true, std::memory_order_release); }
 
+    /// Its handlers have had their time. In it and its descendants, this cancels the coroutines and
+    /// triggers stop_token(). @returns whether a running handler can notice that
+    bool interrupt() noexcept;
+    bool is_interrupted() const noexcept { return interrupted_.load(std::memory_order_acquire); }
+    /// It lives as long as the gate.
+    std::stop_token const& stop_token();
+    /// The suspended coroutines of it and its descendants no longer count, and are destroyed
+    /// instead of being resumed. Neither this nor interrupt() affects one that has started a close.
+    void abandon_coroutines() noexcept;
+
     /// Counts a report as queued while the result exists.
     static std::shared_ptr<void> expect_report(std::shared_ptr<gate> const& of);
     struct end_reply {
@@ -83,6 +96,7 @@ public:
         /// code there.
         boost::asio::any_io_executor executor;
         std::shared_ptr<void> running;  ///< the coroutine counts as working while this exists
+        boost::asio::cancellation_slot cancellation;  ///< valid as long as `running`
     };
     static held_coroutine hold(std::shared_ptr<gate> const& of, strand const& on);
     /// Whether the caller is one of this gate's coroutines.
@@ -96,22 +110,39 @@ public:
     activity inspect(code up_to, std::thread::id except) const noexcept;
 
 private:
-    struct coroutine;
+    struct coroutine : boost::intrusive::list_base_hook<>, std::enable_shared_from_this<coroutine> {
+        explicit coroutine(strand where) noexcept : on{std::move(where)} {}
+
+        strand const on;
+        std::atomic<gate const*> of{nullptr};  ///< null once it has returned
+        std::atomic<bool> is_abandoned{false};
+        std::atomic<unsigned> executing{0};  ///< functions on its executor
+        bool is_closing = false;             ///< guarded by that gate's mutex
+        std::uint64_t resumptions = 0;       ///< these two belong to its strand
+        boost::asio::cancellation_signal cancellation;
+    };
+    struct interruption {
+        std::vector<std::shared_ptr<coroutine>> coroutines{};
+        std::vector<std::stop_source> sources{};
+    };
     class coroutine_executor;
 
     static coroutine*& current_coroutine() noexcept;
+    void add_to(interruption& all);
     void add_to(activity& sum, code up_to, std::thread::id except) const noexcept;
 
     std::shared_ptr<gate> const parent_;
     std::atomic<bool> closed_{false};
+    std::atomic<bool> interrupted_{false};
     std::atomic<unsigned> queued_{0};
     std::atomic<unsigned> replies_{0};
     mutable short_mutex mutex_;  // guards the members below; a parent's is locked first
     boost::intrusive::list<entry> entries_;
     boost::intrusive::list<gate> children_;
     bool closes_children_ = false;
-    unsigned coroutines_ = 0;
-    unsigned coroutines_closing_ = 0;
+    std::stop_source stop_source_{std::nostopstate};  // until the first stop_token()
+    std::stop_token stop_token_;
+    boost::intrusive::list<coroutine> coroutines_;
     std::thread::id coroutines_thread_;  // on which the latest one started
 };
 

@@ -29,9 +29,16 @@ std::optional<handler_wait::duration> handler_wait::poll()
         if (r.in_one_call >= one_call_max || r.in_all_calls >= all_calls_max)
             return end_round(result::blocked);
     }
-    if (std::chrono::floor<std::chrono::milliseconds>(spent_ + (clock::now() - r.began))
-        >= how_.timeout)
-        return end_round(result::timed_out);
+    auto const waited =
+        std::chrono::floor<std::chrono::milliseconds>(spent_ + (clock::now() - r.began));
+    if (waited >= how_.timeout) {
+        if (has_interrupted_ || !of_->interrupt()) {
+            of_->abandon_coroutines();
+            return end_round(result::timed_out);
+        }
+        has_interrupted_ = true;
+        how_.timeout = waited + grace;
+    }
     return r.pause = std::min(2 * r.pause, pause_max);
 }
 
@@ -58,9 +65,14 @@ bool handler_wait::is_loop_stalled()
 
 bool handler_wait::is_outlasted(std::thread::id caller) const noexcept
 {
-    if (last_ != result::timed_out)
-        return false;
-    auto const now = inspect(caller);
+    if (has_interrupted_ || last_ != result::timed_out)
+        return has_interrupted_;
+    return is_any_running(caller);
+}
+
+bool handler_wait::is_any_running(std::thread::id except) const noexcept
+{
+    auto const now = inspect(except);
     return now.working + now.waiting > 0;
 }
 
@@ -81,7 +93,12 @@ void handler_wait::wait_here()
 
 void handler_wait::report(logger& log, std::string_view what) const
 {
-    if (last_ == result::returned)
+    if (has_interrupted_)
+        log.write(log_level::error, "unfinished handlers",
+                  "a handler of the " + std::string{what}
+                      + " was interrupted when the timeout for closing passed; the broker delivers "
+                        "its message again");
+    if (last_ == result::returned || (has_interrupted_ && !is_any_running(how_.except)))
         return;
     auto const late = last_ == result::timed_out;
     log.write(late ? log_level::error : log_level::warning, "unfinished handlers",

@@ -4,6 +4,7 @@
 #include "client/threads/gate.hpp"
 #include "client/threads/logger.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <string_view>
@@ -15,6 +16,9 @@ namespace sluice::client::detail {
 /// A handler that is blocked in a Sluice call may be waiting for this very close, so the wait ends
 /// early when only such handlers are left. A coroutine counts as blocked too while the waiting
 /// thread keeps the application's loop from resuming it.
+///
+/// At the timeout, it interrupts the handlers, and gives those that can notice that `grace` to
+/// return. It then abandons the coroutines that are left.
 class handler_wait {
 public:
     using duration = std::chrono::microseconds;
@@ -22,6 +26,7 @@ public:
     /// The limits on waiting for a blocked handler: in one call, and in all its calls together.
     static constexpr std::chrono::milliseconds one_call_max{500};
     static constexpr std::chrono::milliseconds all_calls_max{3'000};
+    static constexpr std::chrono::milliseconds grace{1'000};
 
     struct settings {
         std::chrono::milliseconds timeout{};  ///< for all rounds together
@@ -45,9 +50,13 @@ public:
     {
         return how_.timeout - std::chrono::floor<std::chrono::milliseconds>(spent_);
     }
-    /// Later rounds look once and do not wait.
-    void expire() noexcept { how_.timeout = {}; }
-    /// Whether the last round timed out, and a handler other than the caller is still running.
+    /// Later rounds wait at most this long together.
+    void limit_to(std::chrono::milliseconds left) noexcept
+    {
+        how_.timeout -= std::max(time_left() - left, {});
+    }
+    /// Whether a handler other than the caller has been interrupted, or is still running after the
+    /// last round has timed out.
     bool is_outlasted(std::thread::id caller) const noexcept;
     /// Logs it if the last round ended with a handler that had not returned.
     void report(logger& log, std::string_view what) const;
@@ -64,6 +73,7 @@ private:
     };
 
     gate::activity inspect(std::thread::id except) const noexcept;
+    bool is_any_running(std::thread::id except) const noexcept;
     bool is_loop_stalled();
     std::nullopt_t end_round(result how);
 
@@ -74,6 +84,7 @@ private:
     std::weak_ptr<void> probe_;  // exists until the loop has run the function that holds it
     clock::duration spent_{};    // in earlier rounds
     result last_ = result::returned;
+    bool has_interrupted_ = false;
 };
 
 }  // namespace sluice::client::detail
