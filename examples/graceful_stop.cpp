@@ -3,8 +3,10 @@
 // The producer sends numbered orders to the queue `orders` until it is stopped.
 #include <sluice/client/client.hpp>
 
-#include <csignal>
-#include <future>
+#include <boost/asio/signal_set.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/thread_pool.hpp>
+
 #include <iostream>
 
 namespace client = sluice::client;
@@ -13,23 +15,26 @@ using namespace std::chrono_literals;
 namespace {
 
 // [run]
-std::atomic<bool> stopping{false};
+std::stop_source stopping;
 
 void run(std::string const& url, auto work)
 {
-    for (int const number : {SIGINT, SIGTERM}) std::signal(number, [](int) { stopping = true; });
-    client::container container;
-    std::stop_source grace;
-    auto done = std::async(std::launch::async, [&, deadline = grace.get_token()] {
-        auto const connection =
-            container.connect(url, {.reconnect = client::reconnect_options{}}, deadline);
-        work(connection, deadline);
-        connection.async_close(client::until_stopped{deadline});
+    std::stop_source deadline;
+    boost::asio::thread_pool signal_thread{1};
+    boost::asio::signal_set signals{signal_thread, SIGINT, SIGTERM};
+    boost::asio::steady_timer grace{signal_thread};
+    signals.async_wait([&](client::error_code cancelled, int) {
+        if (cancelled)
+            return;
+        stopping.request_stop();
+        grace.expires_after(3s);
+        grace.async_wait([&](auto) { deadline.request_stop(); });  // Calls that still wait throw.
     });
-    while (!stopping && done.wait_for(50ms) != std::future_status::ready) {}
-    done.wait_for(3s);
-    grace.request_stop();  // Calls that still wait now throw.
-    done.get();
+
+    client::container container;
+    auto const connection = container.connect(url, {.reconnect = {}}, deadline.get_token());
+    work(connection, deadline.get_token());
+    connection.async_close(client::until_stopped{deadline.get_token()});
 }
 // [run]
 
@@ -39,7 +44,7 @@ void produce(client::connection const& connection, std::stop_token const& deadli
     client::send_pipeline const pipeline{
         connection.open_sender(client::queue_address("orders"), deadline),
         {.send = {.timeout = client::no_timeout}}};
-    for (std::int64_t first = 0; !stopping; first += 100) {
+    for (std::int64_t first = 0; !stopping.stop_requested(); first += 100) {
         try {
             for (auto n = first; n < first + 100; ++n) {
                 sluice::message m{"tea"};
@@ -69,11 +74,9 @@ void handle(client::delivery const& order)
 
 void consume(client::connection const& connection, std::stop_token const& deadline)
 {
-    auto const orders = connection.async_consume(client::queue_address("orders"), handle, {},
+    auto const orders = connection.async_consume(client::queue_address("orders"), handle,
                                                  client::until_stopped{deadline});
-    while (!stopping && !orders.error()) std::this_thread::sleep_for(50ms);
-    orders.stop(3s);
-    orders.wait();  // throws if it ended by itself
+    orders.wait(stopping.get_token(), 3s);  // It throws if the consumer has ended by itself.
 }
 // [consumer]
 

@@ -2,74 +2,65 @@
 // usage: service [URL [INPUT [OUTPUT [OUTPUT_URL]]]]
 // [all]
 #include <sluice/client/client.hpp>
+#include <sluice/client/structs.hpp>
 
-#include <boost/asio/bind_executor.hpp>
-#include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>
+#include <boost/asio/thread_pool.hpp>
 
-#include <atomic>
-#include <iostream>
-#include <optional>
+#include <print>
 
-namespace asio = boost::asio;
 namespace client = sluice::client;
 using namespace std::chrono_literals;
 
-/// The service's own work. It returns nothing for an order that can never be processed.
-std::optional<client::encoded_message> process(client::delivery const& order)
-try {
-    if (order.message().body_text() == "poison")
-        return std::nullopt;
-    return order.for_next_hop();
-} catch (boost::system::system_error const&) {  // It is malformed.
-    return std::nullopt;
-}
+struct order {
+    std::int64_t id = 0;
+    std::uint16_t count = 0;
+};
+BOOST_DESCRIBE_STRUCT(order, (), (id, count))
+
+struct invoice {
+    std::int64_t order = 0;
+    int cents = 0;
+};
+BOOST_DESCRIBE_STRUCT(invoice, (), (order, cents))
 
 int main(int argc, char** argv)
 try {
-    asio::io_context main_thread;
-    asio::signal_set signals{main_thread, SIGINT, SIGTERM};
-    std::atomic<std::size_t> processed{0};
+    std::stop_source stop;
+    boost::asio::thread_pool signal_thread{1};
+    boost::asio::signal_set signals{signal_thread, SIGINT, SIGTERM};
+    signals.async_wait([&](auto&&...) { stop.request_stop(); });
 
     // The log reports each disconnect and reconnect at the level info.
     client::container container{{.log_threshold = client::log_level::info}};
-    client::connection_options const options{.reconnect = client::reconnect_options{}};
+    client::connection_options const options{.reconnect = {}};
     auto const connection = container.connect(argc > 1 ? argv[1] : "amqp://localhost", options);
     auto const output = argc > 4 ? container.connect(argv[4], options) : connection;
-    auto const results =
-        output.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"), {.durable = true});
+    auto const invoices = output.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
 
     // Returning accepts the order. An exception retries it, for as long as an outage lasts.
-    auto const handle = [&](client::delivery const& order) {
-        auto const result = process(order);
-        if (!result)
-            return order.reject({.condition = "app:invalid-order", .description = "invalid order"});
-        if (results.error())  // The sender has ended for good, so no retry can succeed.
-            main_thread.stop();
-        results.send(*result, {.total_timeout = 20s});
-        ++processed;
+    auto const handle = [&](client::delivery const& delivery) {
+        order next;
+        try {
+            next = delivery.as<order>();
+        } catch (boost::system::system_error const& invalid) {
+            return delivery.reject(invalid.what());
+        }
+        if (invoices.error())  // The sender has ended for good, so no retry can succeed.
+            stop.request_stop();
+        invoices.send(invoice{next.id, next.count * 250}, {.total_timeout = 20s});
     };
-    // Give the queue a dead-letter target (on RabbitMQ, `dead-letter-exchange`). Without one, most
-    // brokers delete an order that is rejected, or that restarts have brought to its delivery
-    // limit. On Broker-J, also set `maximumDeliveryAttempts`, or a rejected order keeps returning.
+    // Give the queue a dead-letter target, or most brokers delete a rejected order.
     auto const orders = connection.consume(client::queue_address(argc > 2 ? argv[2] : "in"), handle,
                                            {.concurrency = 8});
 
-    // Run until a signal comes or the consumer ends, for example because its queue was deleted.
-    auto const quit = [&](client::error_code, auto const&) { main_thread.stop(); };
-    signals.async_wait(quit);
-    auto const ended = orders.ended();
-    ended.async_next(asio::bind_executor(main_thread, quit));
-    main_thread.run();
-
-    orders.stop(25s);  // Every handler has returned, so `results` and `processed` may go.
-    orders.wait();     // Throws the cause if it ended by itself.
-    if (auto const why = results.error())
+    orders.wait(stop.get_token(), 25s);  // It throws if the consumer has ended by itself.
+    if (auto const why = invoices.error())
         throw std::runtime_error{why->text};
     connection.close();
-    std::cout << "processed " << processed << " orders\n";
+    std::println("processed {} orders", orders.status().accepted);
 } catch (std::exception const& e) {
-    std::cerr << e.what() << '\n';
+    std::println(stderr, "{}", e.what());
     return 1;
 }
 // [all]

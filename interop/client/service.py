@@ -19,6 +19,14 @@ def command(*arguments, text=''):
     return subprocess.run([sluice, *arguments], input=text, check=True, stdout=subprocess.PIPE, text=True, timeout=60).stdout
 
 
+def order(number):
+    return f'{{"id":{number},"count":2}}'
+
+
+def invoice(number):
+    return f'{{"order":{number},"cents":500}}'
+
+
 def on(queue):
     return url, '--address', queue, '--capability', 'queue'
 
@@ -26,11 +34,11 @@ def on(queue):
 if rabbitmq:
     for queue in orders, results:
         command('rabbitmq', 'declare', url, '--address', queue)
-jobs = [f'job {number}' for number in range(50)]
+jobs = [order(number) for number in range(50)]
 command('send', *on(orders), '-', text='\n'.join(['poison', *jobs]) + '\n')
 with subprocess.Popen([service, url, orders, results], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as running:
     try:
-        assert sorted(command('recv', *on(results), '--count', '50').splitlines()) == sorted(jobs)
+        assert sorted(command('recv', *on(results), '--count', '50').splitlines()) == sorted(map(invoice, range(50)))
         assert any('the message is rejected' in line for line in running.stderr)
     finally:
         running.send_signal(signal.SIGTERM)
@@ -41,24 +49,24 @@ assert command('recv', *on(orders), '--drain') == ''
 if rabbitmq:  # Without its output queue, the service exits and leaves the order to its successor.
     with subprocess.Popen([service, url, orders, results], stderr=subprocess.DEVNULL) as running:
         try:
-            command('send', *on(orders), '-', text='first\n')
-            assert command('recv', *on(results), '--count', '1') == 'first\n'
+            command('send', *on(orders), '-', text=order(1) + '\n')
+            assert command('recv', *on(results), '--count', '1') == invoice(1) + '\n'
             for verb in 'delete', 'declare':
                 command('rabbitmq', verb, url, '--address', results)
-            command('send', *on(orders), '-', text='second\n')
+            command('send', *on(orders), '-', text=order(2) + '\n')
             assert running.wait(60) == 1
         finally:
             running.kill()
-    assert 'second' in command('recv', *on(orders), '--drain')
+    assert order(2) in command('recv', *on(orders), '--drain')
 
 with running_node(sluice, '--queue', 'out:length_max=1,full=reject') as (node_port, _):
     url = f'amqp://127.0.0.1:{node_port}'
-    command('send', *on('in'), '-', text='first\nsecond\n')
+    command('send', *on('in'), '-', text=f'{order(1)}\n{order(2)}\n')
     with subprocess.Popen([service, url], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
         try:
             failures = (line for line in running.stderr if 'the handler threw' in line)
             assert all('tried again' in next(failures) for _ in range(6))
-            assert sorted(command('recv', *on('out'), '--count', '2').split()) == ['first', 'second']
+            assert sorted(command('recv', *on('out'), '--count', '2').split()) == [invoice(1), invoice(2)]
         finally:
             running.send_signal(signal.SIGTERM)
         running.stderr.read()

@@ -43,8 +43,8 @@ def broker_for(name):
     else:
         with running_node(amqp.SLUICE) as (port, _):
             if name.endswith('service') or name == 'coroutine_consumer':
-                subprocess.run([amqp.SLUICE, 'send', f'amqp://127.0.0.1:{port}/in', '--body', 'job'], check=True,
-                               capture_output=True)
+                subprocess.run([amqp.SLUICE, 'send', f'amqp://127.0.0.1:{port}/in', '--body', '{"id":1,"count":1}'],
+                               check=True, capture_output=True)
             yield port
 
 

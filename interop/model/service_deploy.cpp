@@ -2,6 +2,8 @@
 // time.
 #include "broker.hpp"
 
+#include <sluice/client/structs.hpp>
+
 #include <spawn.h>
 #include <sys/wait.h>
 
@@ -69,7 +71,7 @@ public:
 private:
     void take(client::delivery const& d)
     {
-        auto const order = std::stoul(d.message().body_text().value());
+        auto const order = d.as<std::map<std::string, std::size_t>>().at("order");
         if (is_down_ && is_of_failing_tenant(order))
             return d.reject({.condition = "app:tenant-down"});
         d.accept();
@@ -107,7 +109,7 @@ TEST(ServiceDeploy, EveryOrderArrivesAndOtherTenantsDoNotWait)
         auto const began = clock::now();
         for (std::size_t i = 0; i < seconds * per_second; ++i) {
             std::this_thread::sleep_until(began + 1'000ms * i / per_second);
-            to.send(std::to_string(sent.size())).or_throw();
+            to.send(std::map<std::string, std::size_t>{{"id", sent.size()}, {"count", 1}});
             sent.push_back(clock::now());
         }
     };

@@ -85,10 +85,12 @@ class Pair(TwoBrokers):
         # The example takes one URL, so it reaches the pair as through a load balancer.
         balancer = self.enterContext(Relay(self.ports["A"], backups=[self.ports["B"]]))
         service = self.start(f'exec "$SERVICE" 127.0.0.1:{balancer.port} orders results 2>> log')
-        self.start(f"exec sluice recv $A/results --capability queue {failover} > results 2>> log")
+        self.start(f"exec sluice recv $A/results --capability queue {failover} 2>> log"
+                   r''' > >(sed -u 's/{"order":\([0-9]*\).*/\1/' > results)''')
         send = f"sluice send --durable --json {failover}"
         producer = self.start(f"""mkfifo copy; {send} $A/news - --capability topic < copy 2>> log &
             until [ -e stop ]; do echo $((++n)); sleep 0.05; done | tee produced copy |
+                sed -u 's/.*/{{"id":&,"count":1}}/' |
                 {send} $A/orders - --capability queue 2>> log
             wait $!""")
         self.wait_for_new_messages()

@@ -63,9 +63,9 @@ TEST_F(InterruptedHandlers, AStopCancelsCoroutinesAndRejectsNoMessageForThat)
 TEST_F(InterruptedHandlers, ACloseCancelsThemTooAndDoesNotAcceptWhatTheyLeaveUndone)
 {
     fill("q", 1);
-    auto const own = container->connect(
-        "amqp://127.0.0.1:" + std::to_string(broker.listen("127.0.0.1", 0).value()),
-        {.timeout = 2s});
+    auto const own = container->connect("amqp://127.0.0.1:"
+                                            + std::to_string(broker.listen("127.0.0.1", 0).value()),
+                                        {.timeout = 2s});
     auto const consuming = own.consume("q", [this](delivery const&) -> asio::awaitable<void> {
         try {
             co_await hang();
@@ -135,7 +135,8 @@ TEST_F(InterruptedHandlers, AServiceOnOneThreadExitsAfterItsStop)
     auto const serve = [&]() -> asio::awaitable<void> {
         client::container own{{.log = log.sink(), .io_executor = io.get_executor()}};
         auto const on = co_await own.async_connect(url);
-        auto const orders = co_await on.async_consume("q", [this](delivery const&) { return hang(); });
+        auto const orders =
+            co_await on.async_consume("q", [this](delivery const&) { return hang(); });
         for (asio::steady_timer timer{io}; running == 0;) {
             timer.expires_after(1ms);
             co_await timer.async_wait(asio::use_awaitable);
@@ -219,16 +220,19 @@ TEST_F(CoroutineResponder, AnswersOtherRequestsWhileOneAwaitsAndIsCancelledByIts
 TEST_F(CoroutineResponder, RejectsARequestForWhichItsFunctionThrows)
 {
     fill("q", 1);
-    auto const serving = connection.open_responder("q", [](message const& m) -> asio::awaitable<message> {
-        co_return message{m.application_properties.at("missing")};
-    });
+    auto const serving =
+        connection.open_responder("q", [](message const& m) -> asio::awaitable<message> {
+            co_return message{m.application_properties.at("missing")};
+        });
     EXPECT_TRUE(eventually([&] { return length("dead") == 1; }));
 }
 
 TEST_F(CoroutineResponder, RetriesARequestThatAnExceptionHasDestroyed)
 {
     auto const serving = connection.open_responder(
-        "q", [only_moved = std::make_unique<int>()](client::incoming_request r) -> asio::awaitable<void> {
+        "q",
+        [only_moved =
+             std::make_unique<int>()](client::incoming_request r) -> asio::awaitable<void> {
             co_await asio::post(co_await asio::this_coro::executor, asio::use_awaitable);
             if (r.delivery().attempts() < 2)
                 throw std::runtime_error{"not yet"};
@@ -242,8 +246,9 @@ TEST_F(CoroutineResponder, RefusesAPrefetchThatWouldNotLimitIt)
     client::responder_options options;
     options.receiver.adaptive_prefetch = true;
     auto const echo = [](message const& m) -> asio::awaitable<message> { co_return m; };
-    EXPECT_THAT(get(in_background([&] { return connection.open_responder("q", echo, options); })).what,
-                HasSubstr("adaptive_prefetch"));
+    EXPECT_THAT(
+        get(in_background([&] { return connection.open_responder("q", echo, options); })).what,
+        HasSubstr("adaptive_prefetch"));
 }
 
 }  // namespace

@@ -71,10 +71,10 @@ def build(folder, cmake, compiler, *objects):
     for_each(link, objects)
 
 
-def run_service(program, sluice, url):
+def run_service(program, sluice, url, job='job', result='job'):
     with Server(program, url) as service:
-        run(sluice, 'send', f'{url}/in', '--body', 'job')
-        assert run(sluice, 'recv', f'{url}/out', '--count', '1') == 'job\n'
+        run(sluice, 'send', f'{url}/in', '--body', job)
+        assert run(sluice, 'recv', f'{url}/out', '--count', '1') == result + '\n'
         service.stop()
 
 
@@ -94,7 +94,9 @@ def run_example(program, example, sluice):
     arguments, expected = RUNS.get(example, ('', ''))
     with node(sluice) as server:
         url = f'amqp://guest:guest@127.0.0.1:{server.port()}'
-        if example in ('service', 'coroutine_service', 'coroutine_consumer'):
+        if example == 'service':
+            run_service(program, sluice, url, '{"id":1,"count":2}', '{"order":1,"cents":500}')
+        elif example in ('coroutine_service', 'coroutine_consumer'):
             run_service(program, sluice, url)
         elif example == 'graceful_stop':
             run_graceful_stop(program, sluice, url)

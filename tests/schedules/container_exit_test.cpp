@@ -51,8 +51,9 @@ public:
             try {
                 co_await job();
             } catch (boost::system::system_error const&) {
-                // Its call was aborted.
+                // Its call was cancelled.
             }
+            co_await asio::this_coro::reset_cancellation_state();
             asio::steady_timer clean_up{io, 100ms};
             co_await clean_up.async_wait(asio::use_awaitable);
             has_returned = true;
@@ -114,7 +115,7 @@ TEST_P(ContainerExit, WaitsForAHandlerThatEndsInTime)
     EXPECT_EQ(run_without_preemption(program).faults, "");
 }
 
-TEST_P(ContainerExit, WaitsForAHandlerThatOnlyTheAbortOfItsCallEnds)
+TEST_P(ContainerExit, WaitsForAHandlerThatOnlyItsCancellationEnds)
 {
     auto const program = [] {
         service it{GetParam()};
