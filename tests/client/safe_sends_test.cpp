@@ -94,8 +94,10 @@ TEST(SendVerdict, LetsNoSendStandWithoutAnOutcomeByDefaultOrAtAClose)
             auto const on = [&](client::outcome_kind kind) {
                 return client::detail::verdict_on({kind, requires_accepted, is_ending});
             };
-            for (auto const outcome : {accepted, rejected, released, modified, declared})
+            for (auto const outcome : {accepted, rejected, released, modified})
                 EXPECT_EQ(on(outcome), send_verdict::stands);
+            for (auto const foreign : {declared, unknown})
+                EXPECT_EQ(on(foreign) == send_verdict::stands, !requires_accepted);
             for (auto const no_outcome : {none, received})
                 EXPECT_EQ(on(no_outcome) == send_verdict::stands, !requires_accepted && !is_ending);
         }

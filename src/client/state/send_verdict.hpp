@@ -26,8 +26,9 @@ constexpr send_verdict verdict_on(answered_send send) noexcept
 {
     using enum engine::outcome_kind;
     auto const says_nothing = send.kind == none || send.kind == received;
-    auto const is_doubtful = send.requires_accepted ? says_nothing || send.kind == unknown
-                                                    : says_nothing && send.is_link_ending;
+    auto const is_foreign = send.kind == unknown || send.kind == declared;
+    auto const is_doubtful =
+        send.requires_accepted ? says_nothing || is_foreign : says_nothing && send.is_link_ending;
     return is_doubtful ? send_verdict::unknown : send_verdict::stands;
 }
 
