@@ -95,13 +95,13 @@ void send_and_receive(client::sender const& sender, client::receiver const& rece
     handle(receiver.receive(10s));
 }
 
-void request_and_reply(client::session const& session)
+void request_and_reply(client::connection const& connection)
 {
     // [request]
-    auto const serving = client::responder::open(session, "first", [](sluice::message const& m) {
+    auto const serving = connection.open_responder("first", [](sluice::message const& m) {
         return client::to_message(m.as<order>().items.at(0));
     });
-    auto const service = client::requester::open(session, "first");
+    auto const service = connection.open_requester("first");
     auto const first = service.request(order{.items = {{"coffee"}}}).as<item>();
     // [request]
     std::println("first comes {}", first.name);
@@ -118,7 +118,7 @@ try {
     auto const sender = connection.open_sender("orders");
     auto const receiver = connection.open_receiver("orders");
     send_and_receive(sender, receiver);
-    request_and_reply(connection.begin());
+    request_and_reply(connection);
 
     sender.send(percent{75});
     auto const progress = receiver.receive(10s);
