@@ -716,13 +716,15 @@ TEST(CancelledCommit, IsInDoubtAndItsAnswerStillDecidesTheHeldOutcomes)
 TEST(UndoneRejection, IsLoggedUnlikeAnUndoneRelease)
 {
     for (auto const rejects : {false, true}) {
-        scripted_broker broker{artemis};
-        auto const tx = broker.begin_transaction();
-        rejects ? tx.reject(broker.receive()) : tx.release(broker.receive());
         testing::internal::CaptureStderr();
-        broker.from.async_close(asio::detached);
-        broker.seen_until("detach");
-        broker.synchronise();
+        {  // The container's end writes the rest of the log.
+            scripted_broker broker{artemis};
+            auto const tx = broker.begin_transaction();
+            rejects ? tx.reject(broker.receive()) : tx.release(broker.receive());
+            broker.from.async_close(asio::detached);
+            broker.seen_until("detach");
+            broker.synchronise();
+        }
         EXPECT_EQ(testing::internal::GetCapturedStderr().contains("delivered again"), rejects);
     }
 }

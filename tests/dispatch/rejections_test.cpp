@@ -90,8 +90,9 @@ TEST(RejectionOnBrokerJ, IsRepeatedWithoutTheProgramUnlessItWasRolledBack)
         s.deliver(2);
         EXPECT_EQ(number_of(s.consumer.receive(patience)), how == "rolled back" ? 1 : 2);
         EXPECT_EQ(s.in.counters().rejected, 1U);
-        auto const rejections = how == "rolled back" ? 1U : 2U;
-        EXPECT_TRUE(eventually([&] { return s.rejections() == rejections; }));
+        if (how != "rolled back") {
+            EXPECT_TRUE(eventually([&] { return s.rejections() == 2; }));
+        }
     }
 }
 

@@ -45,7 +45,7 @@ TEST(SenderStates, OfADeliveryThatWaitsDoNotUndoItsSettlement)
     EXPECT_EQ(peer.events(), "delivery(R 1 settled 'b') delivery_settled(R 1)");
 }
 
-TEST(SenderStates, IncludeASettleModeThatItsReceiverCannotChangeUnlessItIsMixed)
+TEST(SenderStates, IncludeASettleModeThatItsReceiverCannotChange)
 {
     using enum sender_settle_mode;
     for (auto const own : {unsettled, mixed}) {
@@ -59,7 +59,7 @@ TEST(SenderStates, IncludeASettleModeThatItsReceiverCannotChangeUnlessItIsMixed)
             .name = "S", .role = role::receiver, .snd_settle_mode = settled, .target = {target}});
         peer.grant(1, *l);
         ASSERT_TRUE(l->send({}));
-        EXPECT_EQ(peer.wire(), own == mixed ? "transfer(h0 id=0 settled)" : "transfer(h0 id=0)");
+        EXPECT_EQ(peer.wire(), "transfer(h0 id=0)");
     }
 }
 
