@@ -79,6 +79,36 @@ TEST_F(InterruptedHandlers, ACloseCancelsThemTooAndDoesNotAcceptWhatTheyLeaveUnd
     expect_all_in_the_queue(1);
 }
 
+TEST_F(InterruptedHandlers, CannotRejectOrAnswerBecauseOfTheirCancellation)
+{
+    auto const own = container->connect("amqp://127.0.0.1:"
+                                            + std::to_string(broker.listen("127.0.0.1", 0).value()),
+                                        {.timeout = 2s});
+    fill("q", 1);
+    fill("requests", 1);
+    auto const consuming = own.consume("q", [this](delivery const& d) -> asio::awaitable<void> {
+        try {
+            co_await hang();
+        } catch (std::exception const& e) {
+            d.reject(e.what());
+        }
+    });
+    auto const serving =
+        own.open_responder("requests", [this](message const&) -> asio::awaitable<message> {
+            try {
+                co_await hang();
+            } catch (std::exception const& e) {
+                co_return message{e.what()};
+            }
+            co_return message{};
+        });
+    await_running(2);
+    std::ignore = code_of([&] { own.close(); });
+    EXPECT_EQ(code_of([&] { consuming.wait(); }), error_code{});
+    expect_all_in_the_queue(1);
+    EXPECT_EQ(length("requests"), 1U);
+}
+
 TEST_F(InterruptedHandlers, ACoroutineThatIgnoresItsCancellationIsNeverResumed)
 {
     fill("q", 1);

@@ -132,7 +132,12 @@ struct incoming_request::state {
     {
     }
 
-    bool take() noexcept { return !answered.exchange(true, std::memory_order_acq_rel); }
+    /// What an interrupted handler answers may only describe its cancellation.
+    bool take() noexcept
+    {
+        return !detail::delivery_core::of(delivery).link->handlers()->is_interrupted()
+               && !answered.exchange(true, std::memory_order_acq_rel);
+    }
 
     client::delivery delivery;  // released when the last handle goes
     sluice::message message;

@@ -256,6 +256,7 @@ void container_core::stop()
     how.loop = options_.handler_executor;  // This thread may be the only one that runs it.
     handler_wait settling{gate_, how};
     settling.wait_here();                 // Running handlers can still settle.
+    settling.report_interruption(*log_, "container");
     for (auto const& hook : stop_hooks_)  // The lists no longer change.
         if (auto const live = hook.lock())
             (*live)();

@@ -153,6 +153,9 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
     // An outcome in a transaction cannot wait for the link to come back, as the commit would not.
     if ((link->away() || away) && engine::kind_of({encoded_state}) == outcome_kind::transactional)
         return make_error_code(error::stale_delivery);
+    // A handler may take its cancellation for a fault of the message.
+    if (link->handlers()->is_interrupted())
+        return make_error_code(error::stale_delivery);
     if (is_refused({encoded_state}))
         return make_error_code(error::invalid_state);
     if (auto const refused = claim())

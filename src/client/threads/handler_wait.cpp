@@ -67,12 +67,7 @@ bool handler_wait::is_outlasted(std::thread::id caller) const noexcept
 {
     if (has_interrupted_ || last_ != result::timed_out)
         return has_interrupted_;
-    return is_any_running(caller);
-}
-
-bool handler_wait::is_any_running(std::thread::id except) const noexcept
-{
-    auto const now = inspect(except);
+    auto const now = inspect(caller);
     return now.working + now.waiting > 0;
 }
 
@@ -91,14 +86,19 @@ void handler_wait::wait_here()
     while (auto const pause = poll()) std::this_thread::sleep_for(*pause);
 }
 
-void handler_wait::report(logger& log, std::string_view what) const
+void handler_wait::report_interruption(logger& log, std::string_view what) const
 {
     if (has_interrupted_)
         log.write(log_level::error, "unfinished handlers",
                   "a handler of the " + std::string{what}
                       + " was interrupted when the timeout for closing passed; the broker delivers "
                         "its message again");
-    if (last_ == result::returned || (has_interrupted_ && !is_any_running(how_.except)))
+}
+
+void handler_wait::report(logger& log, std::string_view what) const
+{
+    report_interruption(log, what);
+    if (last_ == result::returned)
         return;
     auto const late = last_ == result::timed_out;
     log.write(late ? log_level::error : log_level::warning, "unfinished handlers",

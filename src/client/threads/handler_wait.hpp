@@ -60,6 +60,8 @@ public:
     bool is_outlasted(std::thread::id caller) const noexcept;
     /// Logs it if the last round ended with a handler that had not returned.
     void report(logger& log, std::string_view what) const;
+    /// The part of report() that says whether it has interrupted a handler.
+    void report_interruption(logger& log, std::string_view what) const;
 
 private:
     using clock = std::chrono::steady_clock;
@@ -73,7 +75,6 @@ private:
     };
 
     gate::activity inspect(std::thread::id except) const noexcept;
-    bool is_any_running(std::thread::id except) const noexcept;
     bool is_loop_stalled();
     std::nullopt_t end_round(result how);
 

@@ -360,6 +360,8 @@ void unsettled_deliveries::start_settle(delivery_ref d, bytes state, reply_ptr<>
         auto const why = make_failure(error::invalid_state, modified_is_refused);
         return link_.complete(std::move(r), why->code, why);
     }
+    if (!d->settled && link_.handlers()->is_interrupted())
+        return link_.complete(std::move(r), make_error_code(error::stale_delivery), nullptr);
     auto const refused = d->settled ? std::error_code{} : d->claim();
     if (auto const theirs = d->taken_back_as.load(); refused && theirs != outcome_kind::none) {
         auto const said =
