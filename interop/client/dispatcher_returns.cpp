@@ -165,9 +165,10 @@ TEST_F(BrokerJDispatcher, ARejectedMessageSlowsDownInAQueueWithoutADeliveryLimit
 {
     broker_j::manage("PUT", "queue/default/default/" + name, "{}");
     listen(name, false);
-    ASSERT_TRUE(eventually([&] { return from.counters().rejected >= 128; }, 20s));
+    ASSERT_TRUE(eventually([&] { return session.counters().transfers_received >= 3 + 128; }, 20s));
     std::this_thread::sleep_for(1s);
-    EXPECT_LT(from.counters().rejected, 145U);
+    EXPECT_LT(session.counters().transfers_received, 3 + 145U);
+    EXPECT_EQ(from.counters().rejected, 1U);
     EXPECT_EQ(calls, 3);
 }
 

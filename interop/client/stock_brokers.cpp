@@ -122,9 +122,9 @@ TEST_F(Artemis, RunsTheAtLeastOnceExample)
 
 TEST_F(Artemis, RunsTheServiceExampleUntilSigterm)
 {
-    connection.open_sender(queue_address("in")).send("job").or_throw();
+    connection.open_sender(queue_address("in")).send(R"({"id":1,"count":2})").or_throw();
     EXPECT_TRUE(succeeds("timeout --preserve-status -k 10 5 examples/service " + broker_url()));
-    EXPECT_EQ(take("out").body_text(), "job");
+    EXPECT_EQ(take("out").body_text(), R"({"order":1,"cents":500})");
 }
 
 TEST_F(Artemis, MovesAPoisonMessageToItsDeadLetterQueue)
@@ -311,10 +311,13 @@ TEST_F(BrokerJBasics, EachOutcomeTakesEffect)
     EXPECT_EQ(modified.message().header.delivery_count.value_or(0), count + 1);
     modified.reject({.condition = condition::not_allowed, .description = "by the test"});
     failure_of(error::already_settled, [&] { modified.accept(); });
-    expect_next(from, "x").accept();  // The queue has no place for rejected messages.
     expect_silence(from);
     to.send("last").or_throw();
     expect_next(from, "last").accept();
+    from.close();
+    auto const other = session.open_receiver(address);
+    expect_next(other, "x").accept();  // The queue has no place for rejected messages.
+    expect_silence(other);
 }
 
 TEST_F(BrokerJBasics, ADroppedDeliveryComesBack)

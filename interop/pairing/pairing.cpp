@@ -478,9 +478,20 @@ void outcomes(settings const&, peer& p)
         p.observe(name, ideal, [&](client::session& session) -> std::string {
             auto const queue = fresh("outcomes");
             auto sender = session.open_sender(queue);
-            auto receiver = session.open_receiver(queue);
+            // A receiver hides the redeliveries of what it has rejected, so another one looks.
+            auto const is_rejected = name == "rejected";
+            client::receiver_options first;
+            if (is_rejected)
+                first.credit_window = 0;
+            auto receiver = session.open_receiver(queue, first);
+            if (is_rejected)
+                receiver.add_credit(1);
             sender.send("m");
             give(receiver.receive(patience));
+            if (is_rejected) {
+                receiver.close();
+                receiver = session.open_receiver(queue);
+            }
             try {
                 auto const again = receiver.receive(1s);
                 auto const header = again.message().header;

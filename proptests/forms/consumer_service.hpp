@@ -116,7 +116,8 @@ private:
     void stop(std::string_view how)
     {
         auto const timeout = how == "hasty stop" ? 30ms : 20'000ms;
-        queue_.has_lost_outcomes |= how == "hasty stop";
+        is_hasty_ = how == "hasty stop";
+        queue_.has_lost_outcomes |= is_hasty_;
         stopwatch const stopping;
         auto done = how == "connection" ? app_.connection.async_close(boost::asio::use_future)
                                         : handle.async_stop(timeout, boost::asio::use_future);
@@ -124,7 +125,6 @@ private:
         auto const code = code_of([&] { done.get(); });
         note("stopped: ", code);
         require(!code || !queue_.is_exact(), "A stop succeeds", code);
-        // The wait for handlers can add to the timeout.
         require(stopping.idle() <= 2 * timeout + slack, "A timeout is not late", stopping.idle());
         if (how != "hasty stop" || !code)
             require(promises.running() == 0, "A stop waits for running handlers");
@@ -208,7 +208,16 @@ private:
         if (planned.duration > 0ms) {
             boost::asio::steady_timer timer{co_await boost::asio::this_coro::executor};
             timer.expires_after(planned.duration);
-            co_await timer.async_wait(boost::asio::use_awaitable);
+            try {
+                co_await timer.async_wait(boost::asio::use_awaitable);
+            } catch (boost::system::system_error const&) {
+                met("a stop's timeout cancels a handler");
+                require(is_hasty_, "Only the timeout of a stop cancels a handler");
+                j.is_running = false;
+                promises.on_return();
+                latest_return_ = {};
+                throw;
+            }
             check_strand();
         }
         if (planned.result == "stops" && is_open_) {
@@ -237,6 +246,7 @@ private:
     stopwatch latest_return_;
     std::mutex pausing_;
     bool is_open_ = false;
+    bool is_hasty_ = false;
     bool is_on_strand_ = false;
 };
 
