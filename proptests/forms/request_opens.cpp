@@ -96,8 +96,7 @@ void open_requester(request_peer& peer, client::session const& on, std::string c
                 "A temporary queue has the policy or capability that its broker needs", name);
 }
 
-void open_responder(request_peer& peer, client::session const& on, std::string const& name,
-                    std::string_view product)
+void open_responder(request_peer& peer, client::session const& on, std::string const& name)
 {
     client::responder serving;
     client::responder_options options;
@@ -114,9 +113,8 @@ void open_responder(request_peer& peer, client::session const& on, std::string c
     if (!links)
         return;
     stopwatch const age;
-    require(peer.senders.back().send("tea").rejected()
-                && (product == "qpid" ? age.elapsed() >= 3ms : age.idle() < slack),
-            "A rejection waits for a backoff where the broker would redeliver it", name);
+    require(peer.senders.back().send("tea").rejected() && age.idle() < slack,
+            "A rejection is carried out at once", name);
 }
 
 TEST(FormsRequests, AnOpenAttachesBothLinksOrLeavesNone)
@@ -131,7 +129,7 @@ TEST(FormsRequests, AnOpenAttachesBothLinksOrLeavesNone)
                 auto const name = text("open ", i);
                 note(name);
                 if (chance(name + " is a responder's", 35))
-                    open_responder(peer, session, name, product);
+                    open_responder(peer, session, name);
                 else
                     open_requester(peer, session, name, product);
                 require(eventually([&] { return peer.all_links_have_ended(); }),

@@ -166,7 +166,6 @@ void failed_deliveries::adopt(delivery_ref const& d, failure_history const& past
         past, link_.core().now());
     known_->kept.resize(std::max(known_->kept.size(), slot + 1));
     known_->kept[slot] = d;
-    known_->in_prefetch.insert(d->key);
     d->retry_slot = slot;
 }
 
@@ -176,6 +175,8 @@ void failed_deliveries::keep(delivery_ref const& d)
     auto const started = std::exchange(d->retried_at, std::nullopt);
     if (!d->retry_slot)
         adopt(d, {});
+    if (d->exempt == exemption::none && !d->is_postponed)
+        known_->in_prefetch.insert(d->key);
     auto& queue = known_->queue;
     if (d->is_postponed)
         queue.on_postponed(*d->retry_slot);
