@@ -44,6 +44,16 @@ TEST(FailureMemory, RecallsARejectionOnlyForALaterDelivery)
     EXPECT_TRUE(memory.recall({.fingerprint = 7, .delivery_count = 3}, 0s));
 }
 
+TEST(FailureMemory, RecallsTheRejectionOfEachOfSeveralEqualMessages)
+{
+    failure_memory memory{10};
+    for (auto const count : {3U, 0U})
+        memory.remember({.fingerprint = 7, .delivery_count = count}, {.is_rejected = true}, 0s);
+    EXPECT_TRUE(memory.recall({.fingerprint = 7, .delivery_count = 4}, 0s));
+    EXPECT_TRUE(memory.recall({.fingerprint = 7, .delivery_count = 1}, 0s));
+    EXPECT_TRUE(memory.empty());
+}
+
 TEST(FailureMemory, IsBoundedInNumberAndTime)
 {
     failure_memory memory{2};

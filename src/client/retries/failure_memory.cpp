@@ -39,7 +39,7 @@ void failure_memory::remember(message_identity const& message, failure_history c
 {
     auto const number = next_number_++;
     records_.emplace(number, record{message, history, now});
-    index_.emplace(message.fingerprint, number);
+    index_.insert(key_of(number));
     if (records_.size() > records_max_)
         erase(records_.begin()->first);
 }
@@ -51,32 +51,37 @@ std::optional<failure_history> failure_memory::recall(message_identity const& me
         erase(records_.begin()->first);
     if (!message.redelivered.value_or(true))
         return std::nullopt;
-    for (auto at = index_.upper_bound({message.fingerprint, next_number_});
-         at != index_.begin() && (--at)->first == message.fingerprint;) {
-        auto [known, history, since] = records_.at(at->second);
-        auto const has_counted = message.delivery_count > known.delivery_count;
-        if (message.delivery_count < known.delivery_count || (history.is_rejected && !has_counted))
-            continue;
-        if (!message.has_id && !message.redelivered.has_value() && !has_counted) {
-            history.attempts = 0;
-            if (history.returns > 0)  // The record stays, because the original must pause too.
-                return history;
-        }
-        erase(at->second);
-        return history;
+    // Of the records of equal messages, the one with the nearest count leaves the others usable.
+    auto at = index_.upper_bound({message.fingerprint, message.delivery_count, next_number_});
+    if (at == index_.begin() || (--at)->fingerprint != message.fingerprint)
+        return std::nullopt;
+    auto [known, history, since] = records_.at(at->number);
+    auto const has_counted = message.delivery_count > known.delivery_count;
+    if (!message.has_id && !message.redelivered.has_value() && !has_counted) {
+        history.attempts = 0;
+        if (history.returns > 0)  // The record stays, because the original must pause too.
+            return history;
     }
-    return std::nullopt;
+    erase(at->number);
+    return history;
 }
 
 void failure_memory::forget(std::uint64_t fingerprint)
 {
-    auto at = index_.lower_bound({fingerprint, 0});
-    while (at != index_.end() && at->first == fingerprint) erase((at++)->second);
+    auto at = index_.lower_bound({.fingerprint = fingerprint});
+    while (at != index_.end() && at->fingerprint == fingerprint) erase((at++)->number);
+}
+
+failure_memory::key failure_memory::key_of(std::uint64_t number) const
+{
+    auto const& [message, history, since] = records_.at(number);
+    auto const count = std::uint64_t{message.delivery_count};
+    return {message.fingerprint, history.is_rejected ? count + 1 : count, number};
 }
 
 void failure_memory::erase(std::uint64_t number)
 {
-    index_.erase({records_.at(number).message.fingerprint, number});
+    index_.erase(key_of(number));
     records_.erase(number);
 }
 

@@ -5,10 +5,10 @@
 
 #include <sluice/codec/types.hpp>
 
+#include <compare>
 #include <map>
 #include <optional>
 #include <set>
-#include <utility>
 
 namespace sluice::client::detail {
 
@@ -68,13 +68,20 @@ private:
         failure_history history;
         clock_time since;
     };
+    struct key {
+        std::uint64_t fingerprint = 0;
+        std::uint64_t count_min = 0;  ///< the lowest delivery count that recalls the record
+        std::uint64_t number = 0;
+        friend auto operator<=>(key const&, key const&) = default;
+    };
+    key key_of(std::uint64_t number) const;
     void erase(std::uint64_t number);
 
     std::size_t records_max_;
     clock_time lifetime_;
     std::uint64_t next_number_ = 0;
-    std::map<std::uint64_t, record> records_;                  // by number
-    std::set<std::pair<std::uint64_t, std::uint64_t>> index_;  // fingerprint and number
+    std::map<std::uint64_t, record> records_;  // by number
+    std::set<key> index_;
 };
 
 }  // namespace sluice::client::detail
