@@ -169,6 +169,7 @@ TEST(FormsConsumer, KeepsItsPromisesWhateverItsUsersDo)
                     {"a handler runs after a cut", 10},
                     {"attempts_max rejects a message", 10},
                     {"a pause meets a failed message", 8},
+                    {"a redelivery arrives during a run of failures", 5},
                     {"the end meets a running handler", 5},
                     {"a handler stops its consumer", 3}},
                    [] { events{}.run(); });

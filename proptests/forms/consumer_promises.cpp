@@ -43,11 +43,15 @@ bool consumer_promises::follows_in_group(job const& j) const
 }
 
 /// A redelivery that arrives during a run of failures counts as a retry.
+bool consumer_promises::may_count_as_retry(job const& j) const
+{
+    return j.tries == 0 && j.prior_deliveries > 0 && j.id < stored_during_a_run_;
+}
+
 std::size_t consumer_promises::counted_as_retries_max() const
 {
-    return static_cast<std::size_t>(std::ranges::count_if(queue_.jobs, [this](job const& j) {
-        return j.tries == 0 && j.prior_deliveries > 0 && j.id < stored_during_a_run_;
-    }));
+    return static_cast<std::size_t>(
+        std::ranges::count_if(queue_.jobs, [this](job const& j) { return may_count_as_retry(j); }));
 }
 
 void consumer_promises::check_order(job const& j)
@@ -187,12 +191,14 @@ void consumer_promises::review()
         stored_during_a_run_ = queue_.jobs.size();
     // A single worker waits at most retry_for between two successes.
     may_have_set_aside_ |= run_ && run_->elapsed() >= options_.retry_for - 1ms;
-    auto is_held_up = counted_as_retries_max() > 0;
-    met("excused: a redelivery may count as a retry", is_held_up);
-    is_held_up |= run_length_ >= 64;
+    auto is_held_up = run_length_ >= 64;
     auto const prefetches_one = !options_.adaptive_prefetch && options_.receiver.credit_window == 1;
+    // Such a redelivery holds up the same messages as one that has failed here.
+    auto const may_hold_redelivery = counted_as_retries_max() > 0;
+    met("a redelivery arrives during a run of failures", may_hold_redelivery);
+    is_held_up |= may_hold_redelivery && (prefetches_one || options_.concurrency == 1);
     // With a prefetch of 1, messages wait a second for one that was rolled back.
-    is_held_up |= prefetches_one && may_search_in_vain_;
+    is_held_up |= prefetches_one && options_.concurrency == 1 && may_search_in_vain_;
     // If a cut has lost that outcome, the only worker waits for the message's retry.
     is_held_up |= has_settled_and_thrown_ && !queue_.is_exact() && options_.concurrency == 1;
     for (auto const& [id, past] : failed_) {
@@ -208,7 +214,8 @@ void consumer_promises::review()
             ? options_.concurrency
             : std::min<std::size_t>(options_.concurrency, *options_.receiver.credit_window);
     auto const is_new = [this](job const& j) {
-        return j.is_stored && j.tries == 0 && !j.expires_soon() && !follows_in_group(j);
+        return j.is_stored && j.tries == 0 && !may_count_as_retry(j) && !j.expires_soon()
+               && !follows_in_group(j);
     };
     auto const is_due = !halted_ && !lost_ && is_unhindered && !queue_.is_shared
                         && !queue_.has_lost_outcomes && running_ < workers && !is_held_up

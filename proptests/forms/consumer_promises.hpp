@@ -52,6 +52,7 @@ public:
 private:
     bool is_undisturbed() const { return queue_.is_exact() && !queue_.is_shared; }
     bool follows_in_group(job const& j) const;
+    bool may_count_as_retry(job const& j) const;
     std::size_t counted_as_retries_max() const;
     void check_order(job const& j);
     void check_retry(job const& j, failed_job const& past, client::delivery const& d) const;

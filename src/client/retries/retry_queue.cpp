@@ -297,7 +297,8 @@ failure_verdict retry_queue::place_failed(slot message, custody where, bool was_
         on_lost(message, now);
         return failure_verdict::gone;
     }
-    if (where == custody::rolled_back && rules_.prefetches_one)
+    // Another worker can have taken the next message already, or this one again.
+    if (where == custody::rolled_back && rules_.prefetches_one && rules_.workers == 1)
         order_.begin_search(held_.in(stage::ready).rows().size());
     if (where == custody::rolled_back || where == custody::released || where == custody::modified
         || where == custody::withdrawn) {
