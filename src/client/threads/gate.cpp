@@ -207,6 +207,7 @@ gate::held_coroutine gate::hold(std::shared_ptr<gate> const& of, strand const& o
     of->coroutines_thread_ = std::this_thread::get_id();
     lock.unlock();
     auto const leave = [of, held](void*) {
+        held->cancellation.slot().clear();  // An operation can have left the executor there.
         std::lock_guard const leaving{of->mutex_};
         held->of = nullptr;
         of->coroutines_.erase(of->coroutines_.iterator_to(*held));
