@@ -22,7 +22,8 @@ def fate(cell: Cell, result: Result) -> str:
         return '**doubled**'
     if n in numbers(result.dead):
         return 'dead letter at the limit' if cell.kind.limited and result.tries(n) != 1 else 'dead letter'
-    if not cell.scenario.once and n not in result.done:
+    is_rejected_again = cell.scenario.action == 'reject' and not cell.kind.keeps
+    if not cell.scenario.once and n not in result.done and not is_rejected_again:
         return 'skipped'
     return 'counted' if any(count for m, count in result.seen + result.left if m == n) else 'returns'
 

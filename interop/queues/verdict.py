@@ -36,8 +36,8 @@ class Result:
 def may_stay(cell: Cell) -> bool:
     """Whether the target need not come again, although it does with the other client."""
     action = cell.reference().scenario.action
-    if action == 'reject':  # These hold back a rejected message that Broker-J redelivers at once.
-        return cell.entry in ('consume', 'dispatcher', 'responder') and not cell.kind.limited
+    if action == 'reject':  # Each receiver repeats the rejection of a message that Broker-J redelivers.
+        return cell.broker == 'broker-j' and not cell.kind.limited
     # JMS gets it again only by releasing its prefetch, for which Artemis doubles those messages and starts over.
     return action == 'rollback' and cell.kind.keeps and cell.broker == 'artemis'
 
