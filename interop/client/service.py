@@ -65,7 +65,7 @@ with running_node(sluice, '--queue', 'out:length_max=1,full=reject') as (node_po
     with subprocess.Popen([service, url], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
         try:
             failures = (line for line in running.stderr if 'the handler threw' in line)
-            assert all('tried again' in next(failures) for _ in range(6))
+            assert 'tried again' in next(line for line in failures if ', try 8: ' in line)
             assert sorted(command('recv', *on('out'), '--count', '2').split()) == [invoice(1), invoice(2)]
         finally:
             running.send_signal(signal.SIGTERM)

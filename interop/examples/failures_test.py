@@ -28,7 +28,7 @@ ARGUMENTS = {
 }
 # These take no broker's address, except graceful_stop, poll_loop and transacted_service, which have their own tests.
 EXEMPT = {'flow_order', 'graceful_stop', 'guide_frame', 'guides', 'libuv_loop', 'logging_spdlog', 'poll_loop', 'recovery',
-          'scram_login', 'transacted_service'}
+          'scram_login', 'structs', 'transacted_service'}
 # examples/README.md says that they wait for a lost broker.
 RECONNECTING = {'at_least_once', 'azure', 'coroutine_consumer', 'coroutine_service', 'rabbitmq', 'service'}
 NAMES = [name for name in ARGUMENTS if (name == 'rabbitmq') == (len(sys.argv) > 3)]
