@@ -131,7 +131,7 @@ enum class shape : std::uint8_t {
     structure
 };
 
-/// Containers are told apart by Boost.JSON's traits, so that both give a type the same JSON.
+/// Boost.JSON's traits classify containers, so that it and Sluice give a type the same JSON.
 template <class T>
 consteval shape shape_of_class()
 {
