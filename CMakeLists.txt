@@ -6,7 +6,7 @@ if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR
     set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "Debug, Release, RelWithDebInfo or MinSizeRel")
 endif()
 project(sluice
-    VERSION 2.1.0
+    VERSION 3.0.0
     DESCRIPTION "An AMQP 1.0 library whose flow state on the wire is always exact"
     LANGUAGES CXX)
 

@@ -2,6 +2,6 @@
 cmake_minimum_required(VERSION 4.4)
 project(consumer LANGUAGES CXX)
 
-find_package(sluice 2 REQUIRED COMPONENTS node)
+find_package(sluice 3 REQUIRED COMPONENTS node)
 add_executable(round_trip round_trip.cpp)
 target_link_libraries(round_trip PRIVATE sluice::node)
