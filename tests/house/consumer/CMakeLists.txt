@@ -2,7 +2,7 @@
 cmake_minimum_required(VERSION 4.4)
 project(consumer LANGUAGES CXX)
 
-set(VERSION 2 CACHE STRING "of the library")
+set(VERSION 3 CACHE STRING "of the library")
 find_package(sluice ${VERSION} REQUIRED COMPONENTS ${COMPONENTS})
 
 add_executable(consumer main.cpp)
