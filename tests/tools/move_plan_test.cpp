@@ -339,6 +339,9 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
         } else {
             EXPECT_FALSE(must_succeed(s)) << static_cast<int>(*w.plan().verdict());
         }
+        if (w.plan().verdict() == move_verdict::too_few) {
+            EXPECT_LT(w.stored(), s.limits.count);
+        }
         if (s.limits.count && s.cuts.empty()) {
             EXPECT_LE(w.deliveries(), *s.limits.count);
         }
@@ -370,6 +373,21 @@ TEST(MovePlan, WaitsForACutLinkWhateverMessagesComeMeanwhile)
         EXPECT_EQ(w.plan().verdict(), move_verdict::complete) << "SLUICE_SEED=" << seed;
         EXPECT_EQ(w.stored(), count) << "SLUICE_SEED=" << seed;
     }
+}
+
+TEST(MovePlan, CallsTheSourceShortOnlyIfNoIdenticalMessageCanMakeUpTheCount)
+{
+    auto const verdict_for = [](std::uint64_t count) {
+        world const w{{.limits = {.count = count},
+                       .traits = {.reconnects = true, .hold_time = 8s},
+                       .sizes = std::vector<std::size_t>(30, 100),
+                       .identical = true,
+                       .cuts = {2}}};
+        EXPECT_EQ(w.stored(), 30u);
+        return w.plan().verdict();
+    };
+    EXPECT_EQ(verdict_for(30), move_verdict::count_unsure);
+    EXPECT_EQ(verdict_for(31), move_verdict::too_few);
 }
 
 TEST(MovePlan, CountsOnlyTheExpiredMessagesThatTheTargetHasStored)

@@ -138,7 +138,7 @@ move_plan::ticket move_plan::on_delivery(std::size_t size, std::uint64_t fingerp
         count_is_unsure_ = true;
     if (seen == redelivery_watch::verdict::repeated) {
         --totals_.moved;
-        ++totals_.in_both;
+        ++totals_.repeats;
     }
     return {.number = ++taken_, .size = size, .fingerprint = fingerprint};
 }
@@ -265,7 +265,12 @@ void move_plan::renew_quota(source_report const& report, time_point now)
 void move_plan::on_exhausted()
 {
     ran_dry_ = ran_dry_ || !verdict_;
-    end(limits_.count ? move_verdict::too_few : move_verdict::complete);
+    if (!limits_.count)
+        end(move_verdict::complete);
+    else if (totals_.moved + totals_.repeats < *limits_.count)
+        end(move_verdict::too_few);
+    else
+        end(move_verdict::count_unsure);
 }
 
 /// Ctrl-C is the normal end of a move that waits for new messages.

@@ -45,6 +45,7 @@ struct source_traits {
 struct move_totals {
     std::uint64_t moved = 0;     ///< accepted by the target, then at the source
     std::uint64_t in_both = 0;   ///< accepted by the target, but the source delivers them again
+    std::uint64_t repeats = 0;   ///< in the target; a redelivery of a moved message, or its twin
     std::uint64_t returned = 0;  ///< only in the source
     std::uint64_t unknown = 0;   ///< in the source, and perhaps in the target
     std::uint64_t expired = 0;   ///< stored without their expiry time, which had passed
@@ -78,6 +79,8 @@ enum class move_verdict : std::uint8_t {
 ///     the limits of loop_guard and route_check. With `may_route_back` it is then not `complete`.
 ///  5. A queue may count each message that a failing run returns. So a run whose window doubles
 ///     takes at most one more than twice the number that were stored.
+///  6. `too_few` means that the target has fewer distinct messages than the count, even if every
+///     repeat was a message of its own.
 class move_plan {
 public:
     using time_point = std::chrono::steady_clock::time_point;

@@ -530,8 +530,8 @@ private:
         auto const rate = took_.count() > 0 ? static_cast<double>(t.moved) / took_.count() : 0;
         if (s_.json) {
             json_object o;
-            o.add("moved", t.moved).add("in_both", t.in_both).add("returned", t.returned);
-            o.add("unknown", t.unknown).add("reconnects", reconnects_);
+            o.add("moved", t.moved).add("in_both", t.in_both + t.repeats);
+            o.add("returned", t.returned).add("unknown", t.unknown).add("reconnects", reconnects_);
             if (remaining_)
                 o.add("remaining", *remaining_);
             o.add("expired", t.expired);
@@ -549,6 +549,7 @@ private:
         };
         part(t.expired, "of them without their expiry time, which had passed");
         part(t.in_both, "reached the target and were also delivered again by the source");
+        part(t.repeats, "more reached the target and may be redeliveries or identical messages");
         part(t.returned, "returned to the source");
         part(t.unknown, "returned to the source and perhaps also in the target");
         if (remaining_)

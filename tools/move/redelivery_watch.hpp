@@ -36,7 +36,8 @@ public:
         recent_.clear();
     }
 
-    /// `repeated` is returned once for each on_done(). Identical messages give `unsure`.
+    /// `repeated` is returned once for each on_done(), and can be wrong about an identical message.
+    /// If several identical messages were done, the verdict is `unsure`.
     verdict on_delivery(std::uint64_t fingerprint)
     {
         auto const found = suspects_.find(fingerprint);
