@@ -121,8 +121,8 @@ function(sluice_add_layer name)
     if(NOT WIN32 AND NOT APPLE)
         target_compile_options(${target} PRIVATE -fno-semantic-interposition)
     endif()
-    # The hot path: inlining is worth its size here.
-    if(name MATCHES "^(codec|engine)$" AND CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo)$" AND NOT MSVC)
+    # On the hot path, inlining is worth its size. In net, g++ then vectorises Beast's masking of WebSocket frames.
+    if(name MATCHES "^(codec|engine|net)$" AND CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo)$" AND NOT MSVC)
         target_compile_options(${target} PRIVATE -O3)
     endif()
     # Hot paths run through several files: in one unit the compiler sees them whole.
