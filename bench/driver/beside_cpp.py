@@ -1,13 +1,10 @@
 """Features beside Proton C++, each at two sizes, and WebSocket beside TCP."""
 
-from dataclasses import replace
-
 from . import cases, servers, tcp
 from .rounds import Context, Results
 
 
 def measure(context: Context) -> Results:
-    context = replace(context, earlier=None)
     results = {}
     with servers.node(context.sluice) as node:
         for number, case in enumerate(cases.BESIDE_CPP):

@@ -4,6 +4,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 from . import cases, comparisons
 from .cases import KIB, Case
@@ -65,12 +66,15 @@ def tuned_opponent(context: Context, case: Case, options: Options, count_min: in
     return tune(context, case.name, opponent, case.choices, lambda peer: run(peer, pilot.count), case.keys[0])
 
 
+def built_in(build: Path, peer: Peer) -> Peer:
+    return replace(peer, program=str(build / "bench" / peer.program), sender=peer.sender and built_in(build, peer.sender))
+
+
 def contenders(context: Context, case: Case, opponents: Sequence[Peer]) -> Iterator[Peer]:
     """In the order of a round. The control comes last, so that it shows the most drift."""
     for peer in case.peers[:-1]:
         if context.earlier and peer.kind not in {ENGINE.kind, SHARED_PIPELINE.kind}:
-            program = str(context.earlier.build / "bench" / peer.program)
-            yield replace(peer, name=earlier_name(peer.name, context.earlier.version), program=program)
+            yield replace(built_in(context.earlier.build, peer), name=earlier_name(peer.name, context.earlier.version))
         yield peer
     yield from opponents
     yield from case.references
