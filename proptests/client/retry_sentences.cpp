@@ -126,8 +126,8 @@ TEST(RetrySentence, RetriesGetHalfOfTheWorkersWhichRestAfterAFailure)
                 auto const rest = t.has_failed ? std::min(t.end - t.start, s.rules.pause.max) : 0ms;
                 return t.number > 1 && t.start <= retry.start && retry.start < t.end + rest;
             };
-            most =
-                std::max<std::size_t>(most, std::ranges::count_if(seen.tries, occupies_a_worker));
+            auto const occupied = std::ranges::count_if(seen.tries, occupies_a_worker);
+            most = std::max(most, static_cast<std::size_t>(occupied));
         }
         RC_ASSERT(most <= half);
         RC_ASSERT(std::ranges::count(s.jobs, true, &job::is_bad) < 12 || most == half);
