@@ -24,6 +24,12 @@ task 0: from a known queue, settles second
 inline constexpr std::array rare_excuses{
 rare_excuse{"failure: stop_awaits_commit", stop_before_commit},
 rare_excuse{"long_wait: stop_awaits_commit", stop_before_commit},
+rare_excuse{"failure: other_stop_given_up", R"steps(
+task 0: from a known queue
+    open the receiver
+    stop the receiver, keeping the handle, not awaited
+    stop the receiver, with a short timeout, 0
+)steps"},
 rare_excuse{"failure: shared_session_on_classic", R"steps(
 task 0: from a known queue
     begin

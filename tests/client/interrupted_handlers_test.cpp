@@ -126,11 +126,14 @@ TEST_F(InterruptedHandlers, ACoroutineThatIgnoresItsCancellationIsNeverResumed)
         }
     });
     await_running(1);
+    EXPECT_EQ(consuming.status().running, 1U);
     EXPECT_EQ(code_of([&] { consuming.stop(50ms); }), error::timed_out);
+    EXPECT_EQ(consuming.status().running, 0U);
     EXPECT_EQ(code_of([&] { connection.close(); }), error_code{});
     asio::post(consuming.get_executor(), [&] { backend->cancel(); });
     EXPECT_EQ(code_of([&] { consuming.wait(); }), error_code{});
     EXPECT_FALSE(has_resumed);
+    EXPECT_EQ(consuming.status().running, 0U);
     expect_all_in_the_queue(1);
 }
 
@@ -184,6 +187,94 @@ TEST_F(InterruptedHandlers, AServiceOnOneThreadExitsAfterItsStop)
     EXPECT_TRUE(io.stopped());
     EXPECT_EQ(stopped, error::timed_out);
     expect_all_in_the_queue(1);
+}
+
+struct OverlappingStops : InterruptedHandlers {
+    template <class Handle>
+    static std::future<void> begin_stop(Handle const& of, client::milliseconds timeout)
+    {
+        return of.async_stop(timeout, asio::use_future);
+    }
+    static error_code result_of(std::future<void>& stop)
+    {
+        return code_of([&] { stop.get(); });
+    }
+};
+
+TEST_F(OverlappingStops, BothFailWhicheverTimesOut)
+{
+    fill("q", 1);
+    for (auto const& [first, second] : {std::pair{300ms, 60'000ms}, std::pair{60'000ms, 50ms}}) {
+        auto const consuming = connection.consume("q", [this](delivery const&) { return hang(); });
+        await_running(1);
+        auto earlier = begin_stop(consuming, first);
+        auto later = begin_stop(consuming, second);
+        EXPECT_EQ(result_of(earlier), error::timed_out);
+        EXPECT_EQ(result_of(later), error::timed_out);
+        EXPECT_EQ(code_of([&] { consuming.stop(); }), error_code{});
+    }
+}
+
+TEST_F(OverlappingStops, BothFailIfADeliveryStaysUnsettled)
+{
+    auto const from = prefetched("q", 1);
+    auto const held = from.receive();
+    auto patient = begin_stop(from, 60s);
+    EXPECT_EQ(code_of([&] { from.stop(50ms); }), error::timed_out);
+    EXPECT_EQ(result_of(patient), error::timed_out);
+}
+
+TEST_F(OverlappingStops, BothFailIfAHandlerIsInterruptedAfterItHasSettled)
+{
+    fill("q", 1);
+    auto const consuming = connection.consume("q", [this](delivery const& d) {
+        d.accept();
+        return hang();
+    });
+    await_running(1);
+    auto patient = begin_stop(consuming, 60s);
+    EXPECT_EQ(code_of([&] { consuming.stop(300ms); }), error::timed_out);
+    EXPECT_EQ(result_of(patient), error::timed_out);
+}
+
+TEST_F(OverlappingStops, OneThatBeginsAfterTheInterruptionFailsToo)
+{
+    fill("q", 1);
+    std::atomic<bool> is_interrupted{false};
+    std::atomic<bool> cleans_up{true};
+    auto const consuming = connection.consume("q", [&](delivery const&, std::stop_token stop) {
+        ++running;
+        std::stop_callback const noticed{std::move(stop), [&] { is_interrupted = true; }};
+        cleans_up.wait(true);
+    });
+    await_running(1);
+    auto earlier = begin_stop(consuming, 50ms);
+    EXPECT_TRUE(eventually([&] { return is_interrupted.load(); }));
+    auto later = begin_stop(consuming, 60s);
+    cleans_up = false;
+    cleans_up.notify_all();
+    EXPECT_EQ(result_of(earlier), error::timed_out);
+    EXPECT_EQ(result_of(later), error::timed_out);
+    consuming.wait();
+}
+
+TEST_F(OverlappingStops, BothSucceedOnceTheHandlerHasFinished)
+{
+    fill("q", 1);
+    std::atomic<bool> works{true};
+    auto const consuming = connection.consume("q", [&](delivery const&) {
+        ++running;
+        works.wait(true);
+    });
+    await_running(1);
+    auto earlier = begin_stop(consuming, 60s);
+    auto later = begin_stop(consuming, 60s);
+    EXPECT_EQ(later.wait_for(100ms), std::future_status::timeout);
+    works = false;
+    works.notify_all();
+    EXPECT_EQ(result_of(earlier), error_code{});
+    EXPECT_EQ(result_of(later), error_code{});
+    EXPECT_EQ(length("q"), 0U);
 }
 
 using ConsumerWait = InterruptedHandlers;

@@ -98,6 +98,10 @@ consumer_counters consumer_workers::counters() const noexcept
     auto const held = status_of(queue_, read_clock());
     out.failed_tries = failed_tries_;
     out.running = queue_.running();
+    if (link_.handlers()->is_closed()) {  // An abandoned coroutine never reports a result.
+        auto const left = link_.handlers()->inspect(gate::code::handler, {});
+        out.running = std::min<std::size_t>(out.running, left.working + left.waiting);
+    }
     out.retrying = held.retrying;
     out.set_aside = held.set_aside;
     out.waiting_for_group = held.waiting_for_group;

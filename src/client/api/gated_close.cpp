@@ -33,6 +33,10 @@ public:
     void start()
     {
         plan_.handlers->close();
+        if (plan_.fails_if_outlasted) {
+            auto const running = plan_.handlers->inspect(gate::code::handler, caller_);
+            has_met_handlers_ = running.working + running.waiting > 0;
+        }
         plan_.waits_first ? wait_then(&gated_close::end) : end();
     }
 
@@ -111,6 +115,8 @@ private:
 
     void finish()
     {
+        // An overlapping stop or close may have interrupted the handlers that this one waited for.
+        auto const is_cut_short = has_met_handlers_ && plan_.handlers->is_interrupted();
         if (cancelled())
             plan_.handlers->interrupt();
         else
@@ -118,7 +124,7 @@ private:
         // The handler is also the cause if the end has timed out, because that waits for its
         // outcome.
         if ((!code_ || code_ == error::timed_out) && plan_.fails_if_outlasted
-            && wait_.is_outlasted(caller_))
+            && (is_cut_short || wait_.is_outlasted(caller_)))
             fail_as_late(net::detail::retry_allocation(
                 [this] { return "a handler of the " + plan_.what + " was still running"; }));
         reply_->set(code_, std::move(why_));
@@ -139,6 +145,7 @@ private:
     std::thread::id const caller_ = std::this_thread::get_id();
     /// A handler that starts an asynchronous close may go on to wait for it.
     std::shared_ptr<void const> const caller_waits_ = mark_waiting();
+    bool has_met_handlers_ = false;
     handler_wait wait_;
     reply_ptr<> reply_;
     std::error_code code_;

@@ -340,8 +340,14 @@ void link_core::give_up_close(call<> c, std::error_code why)
     auto const text = unsent ? "the detach of the " + refers_to() + " still waited for "
                                    + (abandoned() ? "unsettled deliveries" : what_holds_an_end)
                              : "no answer to the detach of the " + refers_to();
+    auto const failed = make_failure(why, text + core().why_late(why));
+    std::vector<call<>> calls;
+    calls.reserve(closing_.size() + 1);
+    calls.push_back(std::move(c));
+    // The forced detach cuts the other stops short too, and the link's end would report success.
+    while (abandoned() && !closing_.empty()) calls.push_back(std::move(*closing_.pop()));
     give_up(make_error_code(error::closed_locally), text);
-    complete(std::move(c), make_failure(why, text + core().why_late(why)));
+    for (auto& each : calls) complete(std::move(each), failed);
 }
 
 link_facts link_core::facts() const

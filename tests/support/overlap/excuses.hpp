@@ -108,6 +108,16 @@ inline bool timed_out(record const&, suspect const& s)
     return has_timed_out(c)
            && (is_unanswered(c) || (c.code == error::timed_out && c.what != operation::commit));
 }
+inline bool other_stop_given_up(record const& r, suspect const& s)
+{
+    auto const& c = *s.c;
+    return c.link && c.link->receives && is_ending(c)
+           && std::ranges::any_of(c.link->ends, [&](call const* other) {
+                  return other->code == c.code && other->started < c.ended
+                         && c.started < other->ended
+                         && (timed_out(r, {other}) || cancelled(r, {other}));
+              });
+}
 inline bool control_link_timed_out(record const& r, suspect const& s)
 {
     auto const& c = *s.c;
@@ -670,6 +680,7 @@ struct excuse {
 inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, cancelled, 50'000, "reference/operations.md"),
     SLUICE_EXCUSE(failure, timed_out, 30'000, "reference/operations.md"),
+    SLUICE_EXCUSE(failure, other_stop_given_up, 100, "reference/operations.md#closing"),
     SLUICE_EXCUSE(failure, control_link_timed_out, 30, "reference/operations.md#transactions"),
     SLUICE_EXCUSE(failure, closed, 30'000, "reference/errors.md#connections-sessions-and-links"),
     SLUICE_EXCUSE(failure, aborted_by_close, 30, "reference/errors.md#any-call"),
