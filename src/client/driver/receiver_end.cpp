@@ -197,6 +197,10 @@ void receiver_end::fail_calls(failure_ptr const& why)
 {
     if (link_.engine() && !link_.abandoned())
         link_.fill_inbox(true);  // What came before the end can still be received.
+    if (link_.handlers()->is_closed())  // The application wants no more, and the peer redelivers.
+        inbox_.extract_if([](delivery_core const& d) {
+            return !d.settled && !(d.incoming && d.incoming->settled());
+        });
     link_.hand_out_presettled_batch();
     unsettled_.transacted().on_link_ending();
     link_.close_inbox(why);
@@ -233,17 +237,17 @@ way_back receiver_end::way_at_end() const
 }
 
 /// Most brokers count an unsettled message as a failed delivery, although the application never saw
-/// it. The messages stay in the inbox, stale, as after any other end.
+/// it.
 void receiver_end::release_unseen(bool awaits_stop)
 {
     link_.fill_inbox(true);
     auto unseen = unsettled_.claim_unseen();
     inbox_.extract_if([&](delivery_core& d) {
-        if (d.incoming && !d.incoming->settled() && !d.claim()) {
-            d.stale = true;
-            unseen.emplace_back(&d);
-        }
-        return false;
+        if (!d.incoming || d.incoming->settled() || d.claim())
+            return false;
+        d.stale = true;
+        unseen.emplace_back(&d);
+        return true;
     });
     unsettled_.flush_for_end();
     if (!awaits_stop)

@@ -47,7 +47,7 @@ struct end_plan {
     /// chooses how they are released.
     enum class messages : std::uint8_t {
         keep,
-        release,           ///< they stay in the inbox, stale; those in use follow before the detach
+        release,           ///< presettled ones stay; those in use follow before the detach
         release_and_drop,  ///< nobody can receive them any more
         skip_handler,      ///< the peer redelivers them, so a handler would work twice
         drop,
