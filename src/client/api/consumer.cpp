@@ -105,10 +105,10 @@ void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
     auto end = [self = shared_from_this(), timeout, awaits_detach](reply_ptr<> done) {
         self->workers_.stop();
         auto& from = self->link();
-        if (awaits_detach)
-            return from.start_stop(timeout, std::move(done));
-        from.start_stop(timeout, nullptr);
-        from.complete(std::move(done), {}, nullptr);
+        from.start_stop(timeout, awaits_detach ? std::exchange(done, nullptr) : nullptr);
+        self->is_stopping_ = true;
+        if (done)
+            from.complete(std::move(done), {}, nullptr);
     };
     close_through_gate(link().core().container(), link().core().io(),
                        {.handlers = link().handlers(),
@@ -124,6 +124,8 @@ void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
 
 void consumer_core::abandon(std::shared_ptr<consumer_core>)
 {
+    if (is_stopping_)  // A second stop would cut a longer timeout short.
+        return;
     link().handlers()->close();
     workers_.stop();
     link().start_stop(default_timeout, nullptr);

@@ -30,6 +30,7 @@ private:
     consumer_workers workers_;
     notice_board<failure_ptr> ends_;
     std::shared_ptr<void> hooked_;  // see connection_core::consumer_hook
+    std::atomic<bool> is_stopping_{false};
 
     std::mutex mutex_;  // guards the member below
     failure_ptr ended_;

@@ -102,8 +102,9 @@ private:
         if (is_overdue_ && code == error::operation_aborted)
             fail_as_late("the peer has not answered the close of the " + plan_.what);
         // The end has woken the handlers that were blocked in its calls.
+        // Time is left after a timeout if that was the timeout of an overlapping stop.
         auto const has_waited = code == error::timed_out && !plan_.waits_first;
-        wait_.limit_to(has_waited ? milliseconds{} : std::max(time_left(), handler_wait::grace));
+        wait_.limit_to(std::max(time_left(), has_waited ? milliseconds{} : handler_wait::grace));
         wait_then(&gated_close::finish);
     }
 
