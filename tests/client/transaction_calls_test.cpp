@@ -629,9 +629,10 @@ TEST(EndedTransaction, LeavesNoMemoryBehind)
         }
         return heap_in_use();
     };
-    // A buffer can grow at any time, but a leak shows in every round.
+    // Buffers and each thread's allocator cache can grow at any time, but a leak shows in every
+    // round.
     auto is_steady = false;
-    for (int round = 0; round < 5 && !is_steady; ++round) {
+    for (int round = 0; round < 20 && !is_steady; ++round) {
         auto const before = heap_after_forwarding(10);
         is_steady = heap_after_forwarding(200) < before + 200 * 24UZ;
     }
