@@ -26,9 +26,13 @@ public:
             "127.0.0.1", 0, options, {.on_link = [this](client::link_request const& request) {
                 std::lock_guard const lock{mutex_};
                 if (!request.peer_sends())
+                    source_session_ = request.session();
+                if (!request.peer_sends())
                     sources_.push_back(request.accept_sender());
                 else if (std::exchange(expects_target_, false))
                     targets_.push_back(request.accept_receiver());
+                else if (std::exchange(holds_control_, false))
+                    controls_.push_back(request.accept_receiver());
                 else
                     coordinate(controls_.emplace_back(request.accept_receiver()), accepted{});
             }});
@@ -40,6 +44,30 @@ public:
     {
         std::lock_guard const lock{mutex_};
         return sources_.back();
+    }
+    std::uint64_t flows_to_source()
+    {
+        std::unique_lock lock{mutex_};
+        auto const session = source_session_;
+        lock.unlock();
+        return session.counters().flows_received;
+    }
+    /// The test itself answers on the next control link.
+    void hold_control()
+    {
+        std::lock_guard const lock{mutex_};
+        holds_control_ = true;
+    }
+    client::delivery next_control_message()
+    {
+        client::receiver control;
+        EXPECT_TRUE(eventually([&] {
+            std::lock_guard const lock{mutex_};
+            if (!controls_.empty())
+                control = controls_.front();
+            return bool{control};
+        }));
+        return control.receive(20s);
     }
     /// @returns the message at the broker, which has not answered it
     client::delivery send(client::session const& on, client::transaction const& in)
@@ -58,9 +86,11 @@ public:
 private:
     std::mutex mutex_;
     bool expects_target_ = false;
+    bool holds_control_ = false;
     std::vector<client::receiver> controls_;
     std::vector<client::receiver> targets_;
     std::vector<client::sender> sources_;
+    client::session source_session_;
     std::vector<client::sender> senders_;
     client::container container_{{.log_threshold = client::log_level::off}};
     client::listener broker_;
@@ -117,6 +147,28 @@ TEST(ConsumerOnClassic, GoesOnWithAnyPrefetchAfterItHasDrainedForARollback)
         }
         consuming.stop();
     }
+}
+
+TEST(ConsumerOnClassic, DrainsOnlyOnceTheBrokerHasRolledBack)
+{
+    scene s;
+    s.hold_control();
+    auto const handle = [session = s.connection.begin()](client::delivery const& d) {
+        auto const work = session.begin_transaction();
+        work.accept(d);
+        throw std::runtime_error{"not now"};
+    };
+    auto const consuming =
+        s.connection.consume(client::queue_address("in"), handle, {.adaptive_prefetch = false});
+    s.source().async_send("bad", asio::detached);
+    s.next_control_message().answer(encoded(delivery_state{declared{.txn_id = octets("1")}}));
+    auto const rollback = s.next_control_message();
+    ASSERT_TRUE(eventually([&] { return consuming.status().failed_tries == 1; }));
+    std::this_thread::sleep_for(100ms);  // A drain that is too early ends meanwhile.
+    auto const before = s.flows_to_source();
+    rollback.accept();
+    EXPECT_TRUE(eventually([&] { return s.flows_to_source() > before; }));
+    consuming.stop();
 }
 
 }  // namespace

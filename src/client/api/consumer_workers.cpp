@@ -287,7 +287,6 @@ void consumer_workers::review_transactions(clock_time now)
                  .cause = std::string{"the handler "} + after_rollback,
                  .consequence = consequence_of(failure_verdict::gone, custody::rolled_back, false)},
                 now);
-        redelivery_is_withheld_ = source_.peer().withholds_rolled_back;
     });
 }
 
@@ -677,6 +676,8 @@ void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
     if (done == handling::rolled_back && return_facts_of(d).comes_again())
         return on_failure(lock, message, d, after_rollback, custody_of(d));
     std::ignore = d.try_accept();  // unless the handler has settled it
+    if (done != handling::none)
+        watch_rollback(d);
     lock.lock();
     if (is_broken_) [[unlikely]]
         return;
@@ -712,11 +713,33 @@ void consumer_workers::watch_transaction(slot message, delivery const& d)
                        {source_.identify(d), queue_.history(message), message_label(d)});
 }
 
+/// A drain that reaches the broker before the rollback would not bring the message.
+/// @pre the lock is not held
+void consumer_workers::watch_rollback(delivery const& d)
+{
+    auto const& transaction = delivery_core::of(d).transaction;
+    if (!transaction || !source_.peer().withholds_rolled_back)
+        return;
+    auto rolled_back = [this, watched = lease_] {
+        if (auto const alive = watched.lock()) {
+            guard lock{mutex_};
+            redelivery_is_withheld_ = true;
+            wake(lock, alive);
+        }
+    };
+    transaction->when_over(
+        [over = transaction.get(), queue = link_.completions(), then = std::move(rolled_back)] {
+            if (over->result() == transaction_posts::ending::failed)
+                queue->post(then);
+        });
+}
+
 void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
                                   std::string const& cause, custody where)
 {
     auto const identity = source_.identify(d);
     auto label = message_label(d);
+    watch_rollback(d);
     lock.lock();
     if (is_broken_)
         return;
@@ -727,8 +750,6 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
     queue_.set_prefetched(prefetched());
     auto const verdict = queue_.on_failure(message, identity, where, read_clock());
     log_failure(message, cause, where, verdict);
-    if (where == custody::rolled_back && source_.peer().withholds_rolled_back)
-        redelivery_is_withheld_ = true;
     if (where == custody::consumed && handling_of(d) == handling::rejected)
         log_rejection(d, rejection_by_handler(d));
     switch (verdict) {

@@ -83,6 +83,7 @@ private:
     void spawn_coroutine(guard& lock, lease const& alive, slot first);
     boost::asio::awaitable<void> run_coroutines(lease alive, slot first);
     void watch_transaction(slot message, delivery const& d);
+    void watch_rollback(delivery const& d);
     void send_back(guard& lock, slot message, return_cause cause);
     void reject(guard& lock, slot message, std::string const& cause);
     void log_rejection(delivery const& d, std::string const& cause);
