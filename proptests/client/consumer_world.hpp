@@ -41,6 +41,7 @@ struct scenario {
     bool rolls_back = false;         ///< a failed try returns its message, as a transaction does
     clock_time round_trip{1};
     bool is_stream = false;
+    clock_time seems_a_stream_until{};  ///< the broker has not said yet that it is a queue
     bool returns_to_tail = false;
     bool shows_count = false;
     bool has_ids = false;
@@ -444,7 +445,7 @@ private:
     {
         if (d.stale)
             return d.is_withdrawn ? custody::withdrawn : custody::lost;
-        if (plan_.is_stream)
+        if (plan_.is_stream || now_ < plan_.seems_a_stream_until)
             return custody::in_log;
         return plan_.rolls_back ? custody::rolled_back : custody::here;
     }

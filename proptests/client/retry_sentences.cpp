@@ -109,6 +109,25 @@ TEST(RetrySentence, OthersPassExceptInAGroupAStreamOrAPrefetchOfOne)
     });
 }
 
+TEST(RetrySentence, OthersPassOnceTheSourceProvesToBeAQueue)
+{
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = undisturbed();
+        s.rules.workers = any_of({1U, 1U, 2U, 8U});
+        s.seems_a_stream_until = 20ms + any_time(s.rules.pause.max);
+        s.jobs.push_back({.is_bad = true, .takes = 0ms});
+        for (auto count = 20 + below(10); count > 0; --count) s.jobs.push_back({.takes = 2ms});
+        auto const seen = run_for(s, 3 * cycle_of(s));
+        auto const failure = seen.tries.front();
+        auto const waits = s.rules.workers == 1 ? s.rules.retry_for : 0ms;
+        for (auto const& t : seen.tries)
+            if (t.job != 0 && t.start_event > failure.end_event)
+                RC_ASSERT(t.start >= std::max(s.seems_a_stream_until, failure.end + waits));
+        for (std::size_t n = 1; n < s.jobs.size(); ++n) RC_ASSERT(seen.jobs[n].done);
+        met.met("a single worker waits", waits > 0ms);
+    });
+}
+
 TEST(RetrySentence, RetriesGetHalfOfTheWorkersWhichRestAfterAFailure)
 {
     prop::check_with_shares(10, [](prop::shares& met) {

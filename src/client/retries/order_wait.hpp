@@ -20,6 +20,8 @@ public:
 
     /// Nothing passes it, because of its source or the prefetch.
     void wait_indefinitely(message_slot message) { impassable_.insert(message); }
+    /// @returns whether nothing could pass it before
+    bool allow_passing(message_slot message) noexcept { return impassable_.erase(message) > 0; }
     /// A single worker waits at most `retry_for` for one message, and as long in total between two
     /// successes. So a run of messages that are given up delays good ones only once.
     void wait_briefly(message_slot message, clock_time first_failure, clock_time now) noexcept

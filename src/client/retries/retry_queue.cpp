@@ -325,10 +325,11 @@ void retry_queue::keep(slot message, bool was_kept, clock_time now)
 {
     auto const& past = history(message);
     // Waiting keeps no order once another failed message has been passed, or this one has been.
+    // A source can look like a stream until the broker has said that it is a queue.
     auto const is_in_order = !was_kept && past.returns == 0 && held_.in(stage::pausing).empty();
     if (past.is_in_log || rules_.prefetches_one)
         order_.wait_indefinitely(message);
-    else if (rules_.workers == 1 && is_in_order)
+    else if ((order_.allow_passing(message) || is_in_order) && rules_.workers == 1)
         order_.wait_briefly(message, past.first_failure, now);
     held_.move_to(message, stage::pausing, past.due);
 }
