@@ -111,24 +111,31 @@ void give_up_in_an_outage()
 {
     constexpr unsigned count = 110;
     auto is_down = true;
+    unsigned new_ones = 0;
+    unsigned redeliveries = 0;
     scene s;
     s.options.attempts_max = 1;
     s.options.probe_interval = 1s;
     for (unsigned id = 0; id < count; ++id) s.store(id);
-    s.start([&](unsigned, client::delivery const&) { return !is_down; });
+    s.start([&](unsigned, client::delivery const& d) {
+        ++(d.attempts() == 0 ? new_ones : redeliveries);
+        return !is_down;
+    });
     require(eventually([&] { return s.length("dead") >= 64; }),
             "A rejection is carried out at once");
     sleep(2s);
     auto const early = s.length("dead");
+    new_ones = 0;
     auto const event = pick("event", {"a cut", "a success", "a stop"});
     met(text("the brake meets ", event));
     if (event == "a cut")
         s.w.cut(100ms);
     stopwatch const braking;
     sleep(10s);
-    auto const late = s.length("dead");
-    require(late > early && std::cmp_less_equal(late - early, braking.elapsed() / 1s + 2),
-            "Under the brake, each probe_interval starts one new message", early, ", then ", late);
+    auto const intervals = braking.elapsed() / 1s + 2;
+    require(s.length("dead") > early && std::max(new_ones, redeliveries) <= intervals,
+            "Under the brake, each probe_interval starts one new message and one retry", new_ones,
+            " and ", redeliveries);
     if (event == "a stop")
         return s.stop();
     is_down = false;
