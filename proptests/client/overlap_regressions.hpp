@@ -1111,6 +1111,11 @@ task 0: own session for links, from a durable subscription, without an address, 
     (another client publishes)
     receive, unless empty
 )steps", 773927263},
+regression{"ACancelledCloseOfADroppedSenderFailsNoOtherClose", R"steps(
+task 0: from a plain subscription, prefetch 3
+    close the sender, keeping the handle, not awaited
+    close the sender, with a short timeout
+)steps", 4264504365},
 };
 // clang-format on
 

@@ -345,7 +345,8 @@ void link_core::give_up_close(call<> c, std::error_code why)
     calls.reserve(closing_.size() + 1);
     calls.push_back(std::move(c));
     // The forced detach cuts the other stops short too, and the link's end would report success.
-    while (abandoned() && !closing_.empty()) calls.push_back(std::move(*closing_.pop()));
+    auto const may_be_stopping = side_ == role::receiver && abandoned();
+    while (may_be_stopping && !closing_.empty()) calls.push_back(std::move(*closing_.pop()));
     give_up(make_error_code(error::closed_locally), text);
     for (auto& each : calls) complete(std::move(each), failed);
 }
