@@ -164,7 +164,7 @@ private:
     void accept(e::event const& ev);
     void finish(e::outgoing_delivery& d, std::string how);
     void read(e::incoming_delivery& d, std::size_t count);
-    void note_outcome(e::incoming_delivery& d, bytes const& state, bool whole);
+    void note_outcome(e::incoming_delivery& d, bytes const& state);
     void note(e::event const& ev);
     void authenticate(e::event const& ev);
     void on_attached(e::link& l);

@@ -443,9 +443,8 @@ void world_end::settle(choices& c)
 
 void world_end::settle_one(e::incoming_delivery& d, bytes const& state)
 {
-    auto const whole = d.complete();
-    note_outcome(d, state, whole);
-    if (!whole) {
+    note_outcome(d, state);
+    if (!d.complete()) {
         d.context = done_with;
         ++world_.notes_of(d.link()).halves_settled;
     }
@@ -456,9 +455,10 @@ void world_end::settle_one(e::incoming_delivery& d, bytes const& state)
 }
 
 /// Reads what is here and writes down what is said of it.
-void world_end::note_outcome(e::incoming_delivery& d, bytes const& state, bool whole)
+void world_end::note_outcome(e::incoming_delivery& d, bytes const& state)
 {
     read(d, d.body().size());
+    auto const whole = d.complete();  // The read can admit its last frame.
     while (whole && d.context && !d.body().empty()) read(d, d.body().size());  // the later parts
     auto const packed = reinterpret_cast<std::uintptr_t>(d.context);
     auto* const known = parcel_of(d);
@@ -494,7 +494,7 @@ void world_end::update(choices& c)
     transcript::detail("delivery ", chosen->id().value());
     if (c.one_in(3)) {  // an outcome ahead of time: its sender's settlement is waited for
         auto const state = some_outcome(c);
-        note_outcome(*chosen, state, true);
+        note_outcome(*chosen, state);
         std::ignore = r->update(*chosen, {state});
     } else {  // `received` is no outcome: everything may still be said
         auto const state =
