@@ -45,7 +45,8 @@ bool consumer_promises::follows_in_group(job const& j) const
 /// A redelivery that arrives during a run of failures counts as a retry.
 bool consumer_promises::may_count_as_retry(job const& j) const
 {
-    return j.tries == 0 && j.prior_deliveries > 0 && j.id < stored_during_a_run_;
+    auto const is_redelivered = j.prior_deliveries > 0 || j.id < stored_before_a_cut_;
+    return j.tries == 0 && is_redelivered && j.id < stored_during_a_run_;
 }
 
 std::size_t consumer_promises::counted_as_retries_max() const
@@ -187,6 +188,8 @@ void consumer_promises::review()
 {
     if (app_.is_lost() && !lost_)
         lost_.emplace();
+    if (auto const cuts = world_.cuts(); std::exchange(cuts_, cuts) != cuts)
+        stored_before_a_cut_ = queue_.jobs.size();
     if (run_)
         stored_during_a_run_ = queue_.jobs.size();
     // A single worker waits at most retry_for between two successes.

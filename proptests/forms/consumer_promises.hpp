@@ -68,6 +68,8 @@ private:
     std::optional<stopwatch> run_;
     unsigned run_length_ = 0;  // the first tries that have failed since then
     std::size_t stored_during_a_run_ = 0;
+    std::size_t stored_before_a_cut_ = 0;
+    unsigned cuts_ = 0;
     unsigned running_ = 0;
     unsigned events_ = 0;
     unsigned failed_tries_ = 0;
