@@ -282,6 +282,39 @@ TEST(CommitAfterAClose, SucceedsOnClassicIfTheEncodedOutcomeWasNoAccept)
     EXPECT_EQ(commit(broker, tx), "commit");
 }
 
+TEST(AcceptInModeSecond, FreesTheCreditOfAStreamThatIsStillArriving)
+{
+    auto options = settling_second();
+    options.streamed = true;
+    options.credit_window = 1;
+    scripted_broker broker{standard, options};
+    auto const tx = broker.begin_transaction();
+    tx.accept(broker.receive_start());
+    EXPECT_EQ(broker.seen(), "0 accepted in transaction");
+    broker.send_transfer({.handle = handle{0}}, octets("end"));
+    EXPECT_EQ(broker.credit(), 1U);
+}
+
+TEST(AcceptInModeSecond, MakesRoomForTheNextStreamAlthoughItsBodyIsUnread)
+{
+    auto options = settling_second();
+    options.streamed = true;
+    options.stream_buffer_max = 8;
+    scripted_broker broker{standard, options};
+    auto const tx = broker.begin_transaction();
+    auto const unread = broker.receive_start();
+    broker.send_transfer({.handle = handle{0}}, octets("more than the buffer"));
+    broker.synchronise();
+    tx.accept(unread);
+    EXPECT_EQ(broker.seen(), "0 accepted in transaction");
+
+    auto const next = broker.receive_start();
+    broker.send_transfer({.handle = handle{0}}, octets("end"));
+    std::array<std::byte, 5> part{};
+    EXPECT_EQ(get(next.async_read_some(part, use_future)), 5U);
+    EXPECT_EQ(get(next.async_read_some(part, use_future)), 3U);
+}
+
 TEST(EncodedAccept, KeepsADroppedReceiverUntilTheCommitIfTheDetachWouldUndoIt)
 {
     for (auto const product : {classic, broker_j}) {

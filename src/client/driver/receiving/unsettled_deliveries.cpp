@@ -325,8 +325,13 @@ void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
 {
     auto* const incoming = d->incoming;
     auto const awaits_sender = engine::receiver::outlasts_settle(*incoming, state);  // mode second
-    if (awaits_sender && d->is_transactional())  // It may settle only with the discharge.
+    if (d->is_transactional()
+        && incoming->link().rcv_settle_mode() == receiver_settle_mode::second) {
+        // The sender may settle only with the discharge, which can wait for further messages.
         link_.credit().exempt(*d, exemption::committing);
+        if (awaits_sender && d->is_in_parts)
+            discard_body(d);
+    }
     auto const stays =
         awaits_sender
         && (d->awaited
