@@ -40,9 +40,12 @@ void transacted_sends::enlist(send_call& call)
         call.extras->follows_accepts = posts->accepts().mark_for_send();
 }
 
+/// A commit does not wait for a send that the application has given up. Its refusal can thus arrive
+/// when a rollback would leave a message locked.
 void transacted_sends::doom(send_call const& call, outcome const& refusal)
 {
-    if (auto const posts = link_.session()->transactions().find_for(call))
+    auto const posts = link_.session()->transactions().find_for(call);
+    if (posts && !posts->state().is_irrevocable())
         posts->doom(refusal_of(link_.refers_to(), refusal));
 }
 
