@@ -1116,6 +1116,32 @@ task 0: from a plain subscription, prefetch 3
     close the sender, keeping the handle, not awaited
     close the sender, with a short timeout
 )steps", 4264504365},
+regression{"ACancelledCloseOfADroppedReceiverFailsNoOtherClose", R"steps(
+task 0: from a known queue, prefetch 3
+    open the receiver
+    close the receiver, keeping the handle, not awaited
+    close the receiver, with a short timeout
+)steps", 4264504365},
+regression{"ALateRefusalOfACancelledSendLeavesNoMessageLocked", R"steps(
+task 0: own session for links, from a plain name with a link name, to its source, prefetch 3
+    open the receiver
+    receive
+    begin
+    send in the transaction, cancelled, the peer rejects, 3
+    settle in the transaction, failed
+    commit
+)steps", 2981213871},
+regression{"AnEarlyOutcomeInATransactionFreesItsCreditInModeSecond", R"steps(
+long messages
+task 0: own session, from a known queue, without an address, reads streams, settles early, settles second
+    (the peer detaches the sender)
+    open the receiver
+    begin
+    receive
+    settle in the transaction
+    receive
+    settle in the transaction
+)steps", 4129891115},
 };
 // clang-format on
 

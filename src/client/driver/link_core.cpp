@@ -158,7 +158,7 @@ failure_ptr link_core::why_still_subscribed() const
 void link_core::begin_stop(call<> c, milliseconds timeout)
 {
     abandoned_ = true;
-    if (closing_.add(std::move(c), timeout, core().now()))
+    if (stops_.add(std::move(c), timeout, core().now()))
         end_for(end_cause::stop);
 }
 
@@ -342,11 +342,10 @@ void link_core::give_up_close(call<> c, std::error_code why)
                              : "no answer to the detach of the " + refers_to();
     auto const failed = make_failure(why, text + core().why_late(why));
     std::vector<call<>> calls;
-    calls.reserve(closing_.size() + 1);
+    calls.reserve(stops_.size() + 1);
     calls.push_back(std::move(c));
-    // The forced detach cuts the other stops short too, and the link's end would report success.
-    auto const may_be_stopping = side_ == role::receiver && abandoned();
-    while (may_be_stopping && !closing_.empty()) calls.push_back(std::move(*closing_.pop()));
+    // The forced detach cuts pending stops short too, and the link's end would report success.
+    while (auto stop = stops_.pop()) calls.push_back(std::move(*stop));
     give_up(make_error_code(error::closed_locally), text);
     for (auto& each : calls) complete(std::move(each), failed);
 }
@@ -593,6 +592,7 @@ void link_core::settle_calls(failure_ptr const& why)
         auto const result = why_still_subscribed();
         complete(std::move(*unsubscribing_.pop()), result);
     }
+    while (auto c = stops_.pop()) complete(std::move(*c), nullptr);
     while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
 }
 

@@ -336,6 +336,8 @@ private:
                            std::bind_front(&link_core::give_up_attach, this)};
     call_list<> closing_{core().deadlines(), retraction::impossible,
                          std::bind_front(&link_core::give_up_close, this)};
+    call_list<> stops_{core().deadlines(), retraction::impossible,
+                       std::bind_front(&link_core::give_up_close, this)};
     call_list<> unsubscribing_{core().deadlines(), retraction::impossible,
                                std::bind_front(&link_core::give_up_close, this)};
     failure_ptr held_back_;

@@ -111,7 +111,7 @@ inline bool timed_out(record const&, suspect const& s)
 inline bool other_stop_given_up(record const& r, suspect const& s)
 {
     auto const& c = *s.c;
-    return c.link && c.link->receives && is_ending(c)
+    return c.what == operation::stop_receiver
            && std::ranges::any_of(c.link->ends, [&](call const* other) {
                   return other->code == c.code && other->started < c.ended
                          && c.started < other->ended
