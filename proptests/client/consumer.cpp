@@ -184,7 +184,10 @@ TEST(ConsumerPromise, APrefetchOfOneKeepsTheOrderAcrossRollbacks)
         s.reconnects.clear();
         add_jobs(s, 0);
         auto const every = any_of({1u, 3u, 20u});
-        for (auto& j : s.jobs) j.fails = one_in(every) ? any_of({1u, 3u, 7u}) : 0;
+        for (auto& j : s.jobs) {
+            j.fails = one_in(every) ? any_of({1u, 3u, 7u}) : 0;
+            j.delivered_before = one_in(4) ? 1 : 0;
+        }
         auto const seen = play(s);
         RC_ASSERT(seen.passed == 0u);
         RC_ASSERT(count_good(s, seen, is_undone) == 0u);

@@ -162,8 +162,9 @@ void retry_queue::join_group(slot message, arrival const& facts, clock_time now)
 bool retry_queue::try_hold(slot message, clock_time now)
 {
     auto& known = held_[message];
-    auto const past = memory_.recall(known.identity, now);            // (7)
-    if (!past && !(pace_.is_in_run() && known.identity.came_before))  // (6)
+    auto const past = memory_.recall(known.identity, now);  // (7)
+    // As a retry, a redelivery would pass a message that is rolled back or ready. (6)
+    if (!past && (rules_.keeps_order() || !(pace_.is_in_run() && known.identity.came_before)))
         return false;
     if (past)
         order_.on_found();
@@ -298,7 +299,7 @@ failure_verdict retry_queue::place_failed(slot message, custody where, bool was_
         return failure_verdict::gone;
     }
     // Another worker can have taken the next message already, or this one again.
-    if (where == custody::rolled_back && rules_.prefetches_one && rules_.workers == 1)
+    if (where == custody::rolled_back && rules_.keeps_order())
         order_.begin_search(held_.in(stage::ready).rows().size());
     if (where == custody::rolled_back || where == custody::released || where == custody::modified
         || where == custody::withdrawn) {

@@ -58,6 +58,8 @@ struct retry_rules {
     /// How long a group waits for a message that has gone back to the broker.
     clock_time away_max{30'000};
 
+    /// Whether all messages keep their order, also across a rollback.
+    bool keeps_order() const noexcept { return prefetches_one && workers == 1; }
     /// How many messages may wait behind healthy ones of their group.
     std::size_t look_ahead_max() const noexcept
     {
