@@ -262,7 +262,7 @@ void consumer_promises::check_status(client::consumer const& of) const
     auto const failed_max = failed_.size() + counted_as_retries_max();
     require(held >= failed_.size() && held <= failed_max, promise, "retrying: ", status.retrying,
             ", set_aside: ", status.set_aside);
-    require(status.oldest_failed.empty() ? held == 0 : failed_max > 0, promise,
+    require(status.oldest_failed.empty() ? failed_.empty() : failed_max > 0, promise,
             "oldest_failed: ", status.oldest_failed);
 }
 
