@@ -151,6 +151,8 @@ void transacted_outcomes::write_as(delivery_ref const& d, outcome_action action)
         auto const octets = encoded(state);
         link_.unsettled().write_outcome(d, {octets});
     };
+    if (action == outcome_action::in_transaction || action == outcome_action::accept_in_transaction)
+        note_unsettled(*d);
     switch (action) {
     case outcome_action::defer: return deferred_.push_back(d);
     case outcome_action::in_transaction:
@@ -165,6 +167,33 @@ void transacted_outcomes::write_as(delivery_ref const& d, outcome_action action)
     case outcome_action::return_as_failed: return write(modified{.delivery_failed = true});
     case outcome_action::release: return write(released{});
     }
+}
+
+void transacted_outcomes::note_unsettled(delivery_core const& d)
+{
+    if (d.incoming->link().rcv_settle_mode() == receiver_settle_mode::second)
+        unsettled_in_[d.transaction].insert(d.incoming->id().value());
+}
+
+/// A rollback leaves an unsettled delivery with its receiver, where the application can no longer
+/// settle it. [4.4.4]
+void transacted_outcomes::return_rolled_back()
+{
+    std::erase_if(unsettled_in_, [this](auto const& entry) {
+        auto const state = entry.first->state();
+        if (!state.is_over() || state.is_overdue())
+            return false;
+        auto* const link = link_.engine();
+        if (state.result() == transaction_result::committed || !link || !link->attached())
+            return true;
+        link_.on_traffic();
+        auto const failed = encoded(delivery_state{modified{.delivery_failed = true}});
+        link->for_each_delivery([&](engine::incoming_delivery& d) {
+            if (entry.second.contains(d.id().value()))
+                std::ignore = link->update(d, {failed});
+        });
+        return true;
+    });
 }
 
 void transacted_outcomes::note_accept(std::shared_ptr<transaction_posts> const& in)
@@ -222,6 +251,7 @@ void transacted_outcomes::after_discharge()
         resume_deferred(d, in.state().after_discharge(link_.core().profile(),
                                                       {.has_failed = in.failed() != nullptr}));
     }
+    return_rolled_back();
 }
 
 // ---- the end of the link
@@ -269,6 +299,7 @@ void transacted_outcomes::on_link_ending()
 {
     after_discharge();
     write_held_accepts();
+    unsettled_in_.clear();
     for (auto const& d : std::exchange(deferred_, {})) give_up_deferred(d);
     for (auto const& t : std::exchange(transactions_, {}))
         if (link_.core().profile().drops_transactional_outcomes_on_detach)

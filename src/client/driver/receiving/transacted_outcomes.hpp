@@ -4,7 +4,9 @@
 #include "client/driver/delivery_core.hpp"
 #include "client/state/discharge_state.hpp"
 
+#include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 namespace sluice::client::detail {
@@ -34,7 +36,11 @@ public:
     /// An error ends its session, and that end overtakes the outcomes that are not written yet.
     void on_outcomes_overtaken();
     /// An outcome that was deferred after the link's end would keep the link for ever.
-    void on_link_gone() noexcept { deferred_.clear(); }
+    void on_link_gone() noexcept
+    {
+        deferred_.clear();
+        unsettled_in_.clear();
+    }
 
     /// The transactions in which it has settled, until they are over.
     std::vector<std::shared_ptr<transaction_posts>> const& joined() const noexcept
@@ -51,6 +57,8 @@ private:
     bool admits(transaction_posts& transaction, delivery_core const& d);
     void join(std::shared_ptr<transaction_posts> const& transaction);
     void on_over(transaction_posts const* which);
+    void note_unsettled(delivery_core const& d);
+    void return_rolled_back();
     void note_accept(std::shared_ptr<transaction_posts> const& in);
     void review_accepts(bool is_ended_by_peer);
     void doom_doubtful(bool is_ended_by_peer);
@@ -64,6 +72,8 @@ private:
     std::vector<std::shared_ptr<transaction_posts>> transactions_;
     std::vector<std::shared_ptr<transaction_posts>> accepted_in_;  // also after this side's detach
     std::vector<delivery_ref> deferred_;
+    /// In settle mode `second`: the ids of the deliveries that have an outcome in each transaction.
+    std::map<std::shared_ptr<transaction_posts>, std::set<std::uint32_t>> unsettled_in_;
 };
 
 }  // namespace sluice::client::detail

@@ -299,12 +299,12 @@ void unsettled_deliveries::discard_body(delivery_ref const& d)
 
 void unsettled_deliveries::on_part(delivery_ref const& d)
 {
-    if (d != awaiting_last_frame_)
-        link_.reads().serve(d);
-    else if (d->incoming->complete())
+    if (d == awaiting_last_frame_ && d->incoming->complete())
         write_awaiting_outcome();
-    else
+    else if (d->remainder)  // See discard_body().
         d->incoming->link().consume(*d->incoming, SIZE_MAX);
+    else
+        link_.reads().serve(d);
 }
 
 void unsettled_deliveries::write_awaiting_outcome()
