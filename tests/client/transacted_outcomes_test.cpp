@@ -315,6 +315,126 @@ TEST(AcceptInModeSecond, MakesRoomForTheNextStreamAlthoughItsBodyIsUnread)
     EXPECT_EQ(get(next.async_read_some(part, use_future)), 3U);
 }
 
+TEST(AcceptInModeSecond, ReturnsItsMessageIfTheTransactionRollsBack)
+{
+    for (auto const product : {standard, broker_j}) {
+        SCOPED_TRACE(product);
+        scripted_broker broker{product, settling_second()};
+        auto const undone = broker.begin_transaction();
+        auto const done = broker.begin_transaction();
+        undone.accept(broker.receive());
+        done.accept(broker.receive());
+        EXPECT_EQ(roll_back(broker, undone),
+                  "0 accepted in transaction, 1 accepted in transaction, rollback");
+        EXPECT_EQ(broker.seen(), "0 failed");
+        EXPECT_EQ(commit(broker, done), "commit");
+        EXPECT_EQ(broker.seen(), "");
+    }
+}
+
+TEST(AcceptInModeSecond, ReturnsItsMessageIfTheBrokerRefusesTheCommit)
+{
+    scripted_broker broker{standard, settling_second()};
+    auto const tx = broker.begin_transaction();
+    tx.accept(broker.receive());
+    auto committing = tx.async_commit(use_future);
+    EXPECT_EQ(broker.seen_until("commit"), "0 accepted in transaction, commit");
+    broker.answer_discharge(
+        rejected{.error = error_view{.condition = symbol{"amqp:transaction:rollback"}}});
+    EXPECT_EQ(error_of(std::move(committing)), error::transaction_rolled_back);
+    EXPECT_EQ(broker.seen(), "0 failed");
+}
+
+TEST(HeldOutcome, DiscardsTheRestOfAStreamSoThatTheNextOneArrives)
+{
+    for (auto const product : {broker_j, artemis, classic}) {
+        SCOPED_TRACE(product);
+        scripted_broker broker{product, {.streamed = true, .stream_buffer_max = 8}};
+        auto const tx = broker.begin_transaction();
+        tx.release(broker.receive_start());
+        broker.synchronise();
+        for (auto const more : {true, true, false})
+            broker.send_transfer({.handle = handle{0}, .more = more}, octets("a whole buffer"));
+        broker.deliver(octets("next"));
+        broker.synchronise();
+        EXPECT_TRUE(broker.from.try_receive());
+    }
+}
+
+TEST(StopDuringAHandler, DetachesOnlyAfterTheHandlersCommit)
+{
+    for (auto const product : {classic, broker_j}) {
+        SCOPED_TRACE(product);
+        scripted_broker broker{product};
+        auto const tx = broker.begin_transaction();
+        std::promise<void> has_settled;
+        std::promise<void> may_commit;
+        std::promise<error_code> committed;
+        broker.from.on_message([&](client::delivery const& d) {
+            tx.reject(d);
+            has_settled.set_value();
+            may_commit.get_future().wait();
+            error_code result;
+            try {
+                tx.commit();
+            } catch (boost::system::system_error const& e) {
+                result = e.code();
+            }
+            committed.set_value(result);
+        });
+        broker.deliver(data_message("job"));
+        get(has_settled.get_future());
+        auto stopping = broker.from.async_stop(scripted_broker::patience, use_future);
+        auto const early = broker.seen();
+        may_commit.set_value();
+        EXPECT_EQ(early, "");
+        EXPECT_EQ(broker.seen_until("commit"),
+                  product == classic ? "commit" : "0 rejected in transaction, commit");
+        broker.answer_discharge();
+        EXPECT_EQ(get(committed.get_future()), error_code{});
+        EXPECT_EQ(broker.seen_until("detach"),
+                  product == classic ? "0 rejected, detach" : "detach");
+        get(stopping);
+    }
+}
+
+TEST(StopDuringAHandler, DetachesWhenTheHandlerReturnsWithoutACommit)
+{
+    scripted_broker broker{standard};
+    auto const tx = broker.begin_transaction();
+    std::promise<void> has_settled;
+    std::promise<void> may_return;
+    broker.from.on_message([&](client::delivery const& d) {
+        tx.accept(d);
+        has_settled.set_value();
+        may_return.get_future().wait();
+    });
+    broker.deliver(data_message("job"));
+    get(has_settled.get_future());
+    auto stopping = broker.from.async_stop(scripted_broker::patience, use_future);
+    EXPECT_EQ(broker.seen(), "0 accepted in transaction");
+    may_return.set_value();
+    EXPECT_EQ(broker.seen_until("detach"), "detach");
+    get(stopping);
+    EXPECT_EQ(commit(broker, tx), "commit");
+}
+
+TEST(StopDuringAHandler, DoesNotWaitForTheCommitOfTheHandlerThatCallsIt)
+{
+    scripted_broker broker{standard};
+    auto const tx = broker.begin_transaction();
+    std::promise<void> has_stopped;
+    broker.from.on_message([&](client::delivery const& d) {
+        tx.accept(d);
+        broker.from.stop(std::chrono::hours{1});
+        has_stopped.set_value();
+    });
+    broker.deliver(data_message("job"));
+    EXPECT_EQ(broker.seen_until("detach"), "0 accepted in transaction, detach");
+    get(has_stopped.get_future());
+    EXPECT_EQ(commit(broker, tx), "commit");
+}
+
 TEST(EncodedAccept, KeepsADroppedReceiverUntilTheCommitIfTheDetachWouldUndoIt)
 {
     for (auto const product : {classic, broker_j}) {

@@ -132,6 +132,11 @@ void receiver::unsubscribe() const
 
 void receiver::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
 {
+    auto const& handlers = *core_->handlers();
+    auto const running = handlers.inspect(detail::gate::code::handler, std::this_thread::get_id());
+    if (running.excepted > 0 || handlers.runs_a_coroutine_here()
+        || (running.here > 0 && r->blocks()))
+        core_->end().on_stop_that_blocks_handler();
     auto end = [link = core_, timeout](detail::reply_ptr<> done) {
         link->start_stop(timeout, std::move(done));
     };

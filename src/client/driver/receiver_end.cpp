@@ -151,7 +151,8 @@ bool receiver_end::resume_after_attach()
 // ---- calls, and deliveries in use
 
 /// A settlement in a transaction counts only with the commit, which some brokers cannot complete
-/// after the link has gone. stop() does not wait for it, because its caller may be the committer.
+/// after the link has gone. stop() waits for it only while a handler runs, because otherwise its
+/// caller may be the committer.
 void receiver_end::close_if_done()
 {
     // Such a peer also hangs if a detach or an end arrives together with the attach.
@@ -160,10 +161,20 @@ void receiver_end::close_if_done()
         return;
     auto const was_stopped = link_.failure() != nullptr;
     auto const cannot_send_outcomes = was_stopped && link_.away() && unsettled_.all_have_outcomes();
-    if (cannot_send_outcomes
-        || (unsettled_.count() <= unsettled_.transacted().deferred()
-            && (was_stopped || transactions().empty())))
+    if (cannot_send_outcomes)
+        return link_.close_abandoned();
+    if (unsettled_.count() > unsettled_.transacted().deferred())
+        return;
+    if (transactions().empty() || (was_stopped && !may_handler_commit()))
         link_.close_abandoned();
+    else if (was_stopped)  // Nothing reports the return of a handler.
+        link_.core().arm(handler_poll_, milliseconds{2});
+}
+
+bool receiver_end::may_handler_commit() const
+{
+    auto const handlers = link_.handlers()->inspect(gate::code::handler, {});
+    return !does_stop_block_handler_ && handlers.working + handlers.waiting > 0;
 }
 
 /// The peer sends the untaken deliveries again, unless it sent them settled.
@@ -416,9 +427,12 @@ void receiver_end::on_timer()
     on(is_busy ? stop_event::busy_period : stop_event::silent_period);
 }
 
+void receiver_end::on_handler_poll() { link_.core().schedule_flush(link_.shared_from_this()); }
+
 void receiver_end::leave()
 {
     link_.core().disarm(timer_);
+    link_.core().disarm(handler_poll_);
     std::ignore = stop_.on(stop_event::link_gone);
     tell_link();
     place_.leave();

@@ -54,6 +54,8 @@ public:
     receiver_stop const& stop() const noexcept { return stop_; }
     /// A stop fails after `timeout`.
     void expect_end_within(milliseconds timeout) noexcept;
+    /// A handler may not return before its stop has completed. Any thread.
+    void on_stop_that_blocks_handler() noexcept { does_stop_block_handler_ = true; }
 
 private:
     bool all_have_outcomes() override { return unsettled_.all_have_outcomes(); }
@@ -72,6 +74,7 @@ private:
     void wind_down(end_plan const& plan, failure_ptr const& why);
     void after(end_plan const& plan);
 
+    bool may_handler_commit() const;
     void suspend_deliveries();
     void fail_calls(failure_ptr const& why);
     void free_deliveries();
@@ -84,6 +87,7 @@ private:
     void warn_of_unseen();
     milliseconds drain_limit() const noexcept;
     void on_timer();
+    void on_handler_poll();
 
     receiver_core& link_;
     receiver_options const& asked_;
@@ -104,6 +108,8 @@ private:
     /// The body bytes that the connection had received when the timer was set.
     std::uint64_t received_before_ = 0;
     io::timer timer_{[this] { on_timer(); }};
+    io::timer handler_poll_{[this] { on_handler_poll(); }};
+    std::atomic<bool> does_stop_block_handler_{false};
     /// Kept from reattach_beside() until the next attach or the end.
     client::receiver stand_in_;
 };

@@ -254,6 +254,7 @@ void gate::add_to(activity& sum, code up_to, std::thread::id except) const noexc
         sum.here += coroutines_thread_ == except ? 1 : 0;
     }
     for (auto const& e : entries_) {
+        sum.excepted += e.kind_ <= up_to && e.thread_ == except ? 1 : 0;
         if (e.kind_ > up_to || e.thread_ == except)
             continue;
         ++(e.outermost_.is_waiting() ? sum.waiting : sum.working);

@@ -54,8 +54,9 @@ public:
         unsigned waiting = 0;  ///< in a Sluice call
         unsigned closing = 0;  ///< coroutines among the working that have started a close
         unsigned here = 0;     ///< coroutines among the working that started on the excepted thread
-        unsigned queued = 0;   ///< reports that have not started
-        unsigned replies = 0;  ///< of a responder, without an outcome
+        unsigned excepted = 0;    ///< entries of the excepted thread
+        unsigned queued = 0;      ///< reports that have not started
+        unsigned replies = 0;     ///< of a responder, without an outcome
         std::uint64_t calls = 0;  ///< changes when one that waits begins another call
     };
 
