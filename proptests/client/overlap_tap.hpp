@@ -11,6 +11,8 @@
 
 #include <boost/asio/error.hpp>
 
+#include <set>
+
 namespace sluice::test::overlap {
 
 class frame_reader {
@@ -248,6 +250,8 @@ private:
             for (auto& each : wire_.transactions)  // Another link may have got the id since.
                 if (t && each.id == t->id && each.declare->on == d.on)
                     t = &each;
+            if (!ending.fail.value_or(false) && returned_from_.contains(t))
+                wire_.faults += "truth: a transaction is committed without a returned message\n";
             if (t && t->discharge())
                 wire_.faults += "truth: transaction " + t->id + " is discharged twice\n";
             else if (t)
@@ -270,10 +274,25 @@ private:
         }
         return facts;
     }
-    void on_answer(wire_delivery& d, raw_value state)
+    /// An unsettled delivery outlasts a rollback, and the client then returns it.
+    static bool is_return_after_rollback(wire_delivery const& d, raw_value state)
+    {
+        if (!d.awaits_sender || !d.answered_in
+            || engine::kind_of(state) != engine::outcome_kind::modified)
+            return false;
+        auto const* const commit = d.answered_in->commit;
+        return !commit || commit->answer.kind != engine::outcome_kind::accepted;
+    }
+    void on_answer(wire_delivery& d, raw_value state, bool is_settled)
     {
         if (!is_written_ && is_null(state))  // A settlement without a state answers nothing.
             return;
+        if (is_written_ && is_return_after_rollback(d, state)) {
+            d.awaits_sender = false;
+            returned_from_.insert(d.answered_in);
+            return;
+        }
+        d.awaits_sender = !is_settled;
         if (d.answered && is_written_)
             wire_.faults += "truth: a delivery gets two outcomes\n";
         d.answered = now_;
@@ -292,11 +311,12 @@ private:
         auto const& known = session().deliveries.at(is_answer != is_written_);
         for (auto id = p.first; distance(id, p.last.value_or(p.first)) >= 0; ++id)
             if (auto const at = known.find(id.value()); at != known.end() && is_answer)
-                on_answer(*at->second, p.state);
+                on_answer(*at->second, p.state, p.settled);
             else if (at != known.end())
                 at->second->settled = now_;
     }
 
+    std::set<wire_transaction const*> returned_from_;
     stage& on_;
     wire_facts& wire_;
     wire_endpoint& connection_;

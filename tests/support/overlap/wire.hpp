@@ -85,7 +85,8 @@ struct wire_delivery {
     moment whole{};
     moment aborted{};
     moment answered{};
-    moment settled{};  ///< by its sender
+    moment settled{};            ///< by its sender
+    bool awaits_sender = false;  ///< its answer has not settled it
     outcome_facts answer{};
     wire_transaction const* answered_in = nullptr;
 };
