@@ -563,6 +563,17 @@ TEST(RollbackOnBrokerJ, EndsTheWaitForTheSettlementOfItsOwnAcceptsOnly)
     EXPECT_EQ(broker.from.counters().unsettled, 3u);
 }
 
+TEST(CommitOnBrokerJ, EndsTheWaitForTheSettlementOfARejection)
+{
+    scripted_broker broker{broker_j, settling_second(), recovering()};
+    auto const tx = broker.begin_transaction();
+    tx.reject(broker.receive());
+    EXPECT_EQ(commit(broker, tx), "0 rejected in transaction, commit");
+    auto stopping = broker.from.async_stop(std::chrono::seconds{5}, use_future);
+    EXPECT_EQ(broker.seen_until("detach"), "detach");
+    EXPECT_EQ(error_of(std::move(stopping)), error_code{});
+}
+
 // ---- an outcome that waits for the last frame of its delivery
 
 struct EarlyAcceptOnArtemis : testing::Test {

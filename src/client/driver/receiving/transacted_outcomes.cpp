@@ -120,7 +120,7 @@ void transacted_outcomes::on_over(transaction_posts const* which)
     std::erase_if(transactions_, is_that);
     std::erase_if(accepted_in_, is_that);
     if (link_.end().asked().rcv_settle_mode == receiver_settle_mode::second)
-        link_.unsettled().forget_rolled_back();
+        link_.unsettled().forget_discharged();
     after_discharge();
     if (link_.abandoned())
         link_.on_events_done();

@@ -452,11 +452,11 @@ void unsettled_deliveries::forget_all()
     failed_.flush();
 }
 
-void unsettled_deliveries::forget_rolled_back()
+void unsettled_deliveries::forget_discharged()
 {
     ledger_.for_each([&](delivery_ref const& d) {
         if (ledger_.status(d->key) == delivery_status::answered && d->transaction
-            && d->transaction->result() == transaction_result::failed)
+            && d->transaction->result() != transaction_result::undecided)
             apply(d, delivery_event::settled);
     });
 }

@@ -65,8 +65,9 @@ public:
     /// The peer will not resume `d`.
     void forget(delivery_ref const& d);
     void forget_all();
-    /// Stops waiting for settlements that a rollback has made pointless. Broker-J sends none.
-    void forget_rolled_back();
+    /// Stops waiting for settlements that a discharge has made pointless. Broker-J sends them only
+    /// for committed accepts.
+    void forget_discharged();
     void forget_away(bytes_view tag);
     void on_lost();
     /// The map for the next attach. What does not fit becomes stale.
