@@ -5,6 +5,7 @@
 #include <boost/asio/bind_executor.hpp>
 #include <gtest/gtest.h>
 
+#include <array>
 #include <latch>
 
 namespace sluice::test::whole_transactions_test {
@@ -188,6 +189,24 @@ TEST_F(WholeTransaction, DoesNotHoldUpTheStopOfAReceiver)
     get(from.async_stop(60s, asio::use_future));
     expect_commit();
     EXPECT_EQ(length("in"), 0u);
+}
+
+TEST_F(WholeTransaction, LeavesAReceiverOfAnotherSessionOpenWhenItsSessionEnds)
+{
+    auto const from = prefetched("in", 2);
+    auto const other = connection.begin();
+    auto const unfinished = other.begin_transaction();
+    std::array const held{from.receive(), from.receive()};
+    std::future<void> ending;
+    all_at_once(*container, [&] {  // Sessions take turns to write a frame.
+        unfinished.accept(held[0]);
+        unfinished.release(held[1]);
+        ending = other.async_end(asio::use_future);
+    });
+    get(ending);
+    from.receive(10s).accept();
+    from.receive(10s).accept();
+    EXPECT_FALSE(from.error());
 }
 
 }  // namespace

@@ -236,15 +236,19 @@ control_link transaction_controller::current_link()
     return link_;
 }
 
-/// The first write keeps the rollbacks behind the outcomes of other sessions. The second saves the
-/// end a round trip.
+/// The first write keeps the end and its rollbacks behind the outcomes of other sessions, because a
+/// peer detaches a link that names an unknown transaction. The second saves the end a round trip.
 void transaction_controller::before_end()
 {
-    if (std::lock_guard const lock{mutex_}; ledger_.outlasting_end(on_.profile()).empty())
+    auto const has_settlements = [](auto const& entry) { return entry.second->has_settlements(); };
+    if (std::lock_guard const lock{mutex_}; ledger_.outlasting_end(on_.profile()).empty()
+                                            && std::ranges::none_of(posts_, has_settlements))
         return;
     on_.write_queued();
     std::unique_lock lock{mutex_};
     auto const open = ledger_.outlasting_end(on_.profile());
+    if (open.empty())
+        return;
     auto const posts = posts_;
     auto const link = link_;
     discharges_before_end_ = true;
