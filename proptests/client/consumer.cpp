@@ -64,7 +64,8 @@ TEST(ConsumerPromise, RollbacksInAnOutageStayWithinTheDeliveryLimit)
         auto s = any_setting();
         s.rules.keep_failed = one_in(3);
         s.rolls_back = true;
-        s.shows_count |= s.consumers > 1;
+        // Otherwise a message can arrive where its earlier tries are unknown.
+        s.shows_count |= s.consumers > 1 || (s.rules.workers > 1 && !s.reconnects.empty());
         s.delivery_limit = 10 + static_cast<std::uint32_t>(s.reconnects.size());
         s.delivery_limit +=
             static_cast<std::uint32_t>(s.consumers - 1);  // for the first try of each
