@@ -114,8 +114,10 @@ private:
                    "truth", by, "gets a wrong delivery");
         t_.require(std::ranges::count(r_.deliveries, use->tag, &delivery_use::tag) == 1, "truth",
                    by, "gets a delivery twice");
+        // An aborted delivery has no message, and outlasts those that its lost link takes back.
+        auto const has_no_place = wire->aborted && wire->on->over() < use->got;
         for (auto const& earlier : std::span{all_}.first(index)) {
-            if (earlier.wire->on != wire->on || earlier.wire->aborted)
+            if (earlier.wire->on != wire->on || earlier.wire->aborted || has_no_place)
                 continue;
             if (!earlier.use)
                 t_.require(is_ending_before(&link_, use->got), "order", by,
