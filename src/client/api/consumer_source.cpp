@@ -123,10 +123,13 @@ consumer_source::consumer_source(receiver_core& link, consumer_options const& op
 /// then told apart by the signs of a redelivery.
 bool consumer_source::repeats(delivery const& running, message_identity const& arrived) const
 {
-    auto const done = handling_of(running);
-    auto const has_left = done == handling::released || done == handling::modified
-                          || done == handling::rolled_back || delivery_core::of(running).withdrawn
-                          || (is_in_undecided_transaction(running) && arrived.came_before);
+    // Another worker may be giving the outcome, which is readable only once it is stated.
+    auto const is_stated = delivery_core::of(running).stated != outcome_kind::none;
+    auto const done = is_stated ? handling_of(running) : handling::none;
+    auto const has_left =
+        done == handling::released || done == handling::modified || done == handling::rolled_back
+        || delivery_core::of(running).withdrawn
+        || (is_stated && is_in_undecided_transaction(running) && arrived.came_before);
     return has_left && arrived.redelivered.value_or(true)
            && identify(running).fingerprint == arrived.fingerprint;
 }

@@ -183,6 +183,7 @@ std::error_code delivery_core::answer(outcome_kind kind)
     if (auto const refused = claim())
         return refused;
     outcome = kind;
+    stated.store(kind, std::memory_order_release);
     return queue_outcome();
 }
 
