@@ -23,7 +23,7 @@ installing_tests='^house\.(.*_consumer|compiler_options|plugin|packages)$'
 
 # The suites in which several threads use one object.
 tsan_suites=(RandomShutdown Threads Turns HandlerTurns Lifetime BlockingReply WaitingReader{,s} Executors ContainerEnd
-    DirectMode PoolGrowth HandoverList DispatcherThreads FourWays ArrivalQueue AuditedThreads)
+    DirectMode PoolGrowth HandoverList DispatcherThreads FourWays ArrivalQueue AuditedThreads ConsumerLimits)
 
 # ci_part PRESET TARGETS CTEST_OPTION...
 ci_part() {

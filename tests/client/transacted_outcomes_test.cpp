@@ -31,6 +31,10 @@ client::receiver_options subscribing()
 }
 
 bytes accepted_in(client::transaction const& in) { return in.state(encoded_accepted); }
+bytes rejected_in(client::transaction const& in)
+{
+    return in.state(encoded(delivery_state{rejected{}}));
+}
 
 /// @returns what the broker has seen up to the commit, which it confirms
 std::string commit(scripted_broker& broker, client::transaction const& tx)
@@ -250,8 +254,7 @@ TEST(CommitAfterAClose, RollsBackOnClassic)
         auto const tx = broker.begin_transaction();
         auto const d = broker.receive();
         is_encoded ? d.answer(accepted_in(tx)) : tx.accept(d);
-        EXPECT_EQ(close_receiver(broker),
-                  is_encoded ? "0 accepted in transaction, detach" : "detach");
+        EXPECT_EQ(close_receiver(broker), "detach");
         EXPECT_EQ(refused(broker, tx.async_commit(use_future)), "rollback");
     }
 }
@@ -271,15 +274,6 @@ TEST(CommitAfterAClose, RollsBackOnBrokerJOnlyInSettleModeSecond)
             EXPECT_EQ(commit(broker, tx), "commit");
         }
     }
-}
-
-TEST(CommitAfterAClose, SucceedsOnClassicIfTheEncodedOutcomeWasNoAccept)
-{
-    scripted_broker broker{classic};
-    auto const tx = broker.begin_transaction();
-    broker.receive().answer(tx.state(encoded(delivery_state{released{}})));
-    EXPECT_EQ(close_receiver(broker), "0 released in transaction, detach");
-    EXPECT_EQ(commit(broker, tx), "commit");
 }
 
 TEST(AcceptInModeSecond, FreesTheCreditOfAStreamThatIsStillArriving)
@@ -343,6 +337,23 @@ TEST(AcceptInModeSecond, ReturnsItsMessageIfTheBrokerRefusesTheCommit)
         rejected{.error = error_view{.condition = symbol{"amqp:transaction:rollback"}}});
     EXPECT_EQ(error_of(std::move(committing)), error::transaction_rolled_back);
     EXPECT_EQ(broker.seen(), "0 failed");
+}
+
+TEST(EncodedOutcomeInModeSecond, ReturnsItsMessageIfTheTransactionRollsBack)
+{
+    for (auto const product : {standard, broker_j}) {
+        SCOPED_TRACE(product);
+        scripted_broker broker{product, settling_second()};
+        auto const undone = broker.begin_transaction();
+        auto const done = broker.begin_transaction();
+        broker.receive().answer(accepted_in(undone));
+        broker.receive().answer(accepted_in(done));
+        broker.receive().answer(rejected_in(undone));
+        roll_back(broker, undone);
+        EXPECT_EQ(broker.seen(), "0 failed, 2 failed");
+        EXPECT_EQ(commit(broker, done), "commit");
+        EXPECT_EQ(broker.seen(), "");
+    }
 }
 
 TEST(HeldOutcome, DiscardsTheRestOfAStreamSoThatTheNextOneArrives)
@@ -435,30 +446,84 @@ TEST(StopDuringAHandler, DoesNotWaitForTheCommitOfTheHandlerThatCallsIt)
     EXPECT_EQ(commit(broker, tx), "commit");
 }
 
-TEST(EncodedAccept, KeepsADroppedReceiverUntilTheCommitIfTheDetachWouldUndoIt)
+TEST(StopDuringACommit, DetachesOnlyAfterTheOutcomesThatFollowTheCommit)
+{
+    for (auto const product : {artemis, classic}) {
+        SCOPED_TRACE(product);
+        scripted_broker broker{product};
+        auto const tx = broker.begin_transaction();
+        tx.reject(broker.receive());
+        broker.post(tx);
+        auto committing = tx.async_commit(use_future);
+        auto stopping = broker.from.async_stop(scripted_broker::patience, use_future);
+        EXPECT_EQ(broker.seen(), "");
+        broker.answer_send(tx, accepted{});
+        EXPECT_EQ(broker.seen_until("commit"), "commit");
+        broker.answer_discharge();
+        EXPECT_EQ(broker.seen_until("detach"), "0 rejected, detach");
+        EXPECT_EQ(error_of(std::move(committing)), error_code{});
+        EXPECT_EQ(error_of(std::move(stopping)), error_code{});
+    }
+}
+
+// ---- outcomes that the application encodes
+
+/// Settles two deliveries in two transactions, and discharges only the first.
+/// @returns what the broker has seen
+std::string settle_two(std::string_view product, bool commits, auto const& settle)
+{
+    scripted_broker broker{product};
+    auto const first = broker.begin_transaction();
+    auto const second = broker.begin_transaction();
+    settle(first, broker.receive());
+    settle(second, broker.receive());
+    auto const seen = commits ? commit(broker, first) : roll_back(broker, first);
+    return seen + "; then " + broker.seen();
+}
+
+TEST(EncodedOutcome, ReachesEachBrokerLikeOneGivenToTheTransaction)
+{
+    for (auto const product : {standard, broker_j, artemis, classic})
+        for (auto const commits : {false, true})
+            for (auto const accepts : {false, true}) {
+                SCOPED_TRACE(testing::Message{} << product << ' ' << commits << ' ' << accepts);
+                auto const state_in = accepts ? accepted_in : rejected_in;
+                auto const wanted = settle_two(product, commits, [&](auto& tx, auto const& d) {
+                    accepts ? tx.accept(d) : tx.reject(d);
+                });
+                auto const answer = [&](auto& tx, auto const& d) { d.answer(state_in(tx)); };
+                auto const settle = [&](auto& tx, auto const& d) {
+                    get(d.async_settle(state_in(tx), use_future));
+                };
+                EXPECT_EQ(settle_two(product, commits, answer), wanted);
+                EXPECT_EQ(settle_two(product, commits, settle), wanted);
+            }
+}
+
+TEST(EncodedOutcome, CompletesItsSettleInModeSecondWithTheDischarge)
+{
+    scripted_broker broker{broker_j, settling_second()};
+    auto const done = broker.begin_transaction();
+    auto const undone = broker.begin_transaction();
+    auto kept = broker.receive().async_settle(rejected_in(done), use_future);
+    auto returned = broker.receive().async_settle(accepted_in(undone), use_future);
+    commit(broker, done);
+    EXPECT_EQ(error_of(std::move(kept)), error_code{});
+    roll_back(broker, undone);
+    EXPECT_EQ(error_of(std::move(returned)), error::transaction_rolled_back);
+}
+
+TEST(EncodedOutcome, KeepsADroppedReceiverUntilTheCommit)
 {
     for (auto const product : {classic, broker_j}) {
         SCOPED_TRACE(product);
         scripted_broker broker{product, settling_second()};
         auto const tx = broker.begin_transaction();
-        auto const d = broker.receive();
-        d.answer(accepted_in(tx));
-        EXPECT_EQ(broker.seen(), "0 accepted in transaction");
+        broker.receive().answer(accepted_in(tx));
         broker.from = {};
-        EXPECT_EQ(broker.seen(), "");
-        EXPECT_EQ(commit(broker, tx), "commit");
+        EXPECT_EQ(commit(broker, tx), "0 accepted in transaction, commit");
         EXPECT_EQ(broker.seen_until("detach"), "detach");
     }
-}
-
-TEST(EncodedAccept, DoesNotKeepADroppedSubscriberWhoseMessagesCannotComeAgain)
-{
-    scripted_broker broker{classic, subscribing()};
-    auto const tx = broker.begin_transaction();
-    broker.receive().answer(accepted_in(tx));
-    broker.from = {};
-    EXPECT_EQ(broker.seen_until("detach"), "0 accepted in transaction, detach");
-    EXPECT_EQ(commit(broker, tx), "commit");
 }
 
 /// Calls `settle` when the close of the receiver is requested, but has not begun.
@@ -505,35 +570,14 @@ TEST(OutcomeBehindAClose, AllowsTheCommitIfItIsARelease)
     EXPECT_EQ(commit(broker, tx), "commit");
 }
 
-TEST(OutcomeBehindAClose, AllowsTheCommitIfItsMessageCannotComeAgain)
+// A subscriber's address can include a queue, and a temporary queue can have another receiver.
+TEST(OutcomeBehindAClose, PreventsTheCommitOnClassicWhateverTheSource)
 {
     scripted_broker broker{classic, subscribing()};
     auto const tx = broker.begin_transaction();
     auto const d = broker.receive();
     settle_behind_close(broker, [&] { d.answer(accepted_in(tx)); });
-    EXPECT_EQ(commit(broker, tx), "commit");
-}
-
-TEST(OutcomeBehindAnUnsubscribe, AllowsTheCommitBecauseTheSubscriptionIsDeleted)
-{
-    auto options = subscribing();
-    options.name = "audit";
-    options.source.durable = terminus_durability::unsettled_state;
-    options.source.expiry_policy = "never";
-    auto connecting = strict();
-    connecting.container_id = "auditor";
-    scripted_broker broker{classic, options, connecting};
-    auto const tx = broker.begin_transaction();
-    auto const d = broker.receive();
-    broker.synchronise();
-    std::future<void> unsubscribing;
-    all_at_once(broker.container, [&] {
-        unsubscribing = broker.from.async_unsubscribe(use_future);
-        d.answer(accepted_in(tx));
-    });
-    broker.seen_until("detach");
-    get(unsubscribing);
-    EXPECT_EQ(commit(broker, tx), "commit");
+    EXPECT_EQ(refused(broker, tx.async_commit(use_future)), "rollback");
 }
 
 TEST(CommitAfterADetachByTheBroker, SucceedsIfTheQueueIsDeleted)
@@ -565,13 +609,16 @@ TEST(RollbackOnBrokerJ, EndsTheWaitForTheSettlementOfItsOwnAcceptsOnly)
 
 TEST(CommitOnBrokerJ, EndsTheWaitForTheSettlementOfARejection)
 {
-    scripted_broker broker{broker_j, settling_second(), recovering()};
-    auto const tx = broker.begin_transaction();
-    tx.reject(broker.receive());
-    EXPECT_EQ(commit(broker, tx), "0 rejected in transaction, commit");
-    auto stopping = broker.from.async_stop(std::chrono::seconds{5}, use_future);
-    EXPECT_EQ(broker.seen_until("detach"), "detach");
-    EXPECT_EQ(error_of(std::move(stopping)), error_code{});
+    for (auto const is_encoded : {false, true}) {
+        SCOPED_TRACE(is_encoded);
+        scripted_broker broker{broker_j, settling_second(), recovering()};
+        auto const tx = broker.begin_transaction();
+        is_encoded ? broker.receive().answer(rejected_in(tx)) : tx.reject(broker.receive());
+        EXPECT_EQ(commit(broker, tx), "0 rejected in transaction, commit");
+        auto stopping = broker.from.async_stop(std::chrono::seconds{5}, use_future);
+        EXPECT_EQ(broker.seen_until("detach"), "detach");
+        EXPECT_EQ(error_of(std::move(stopping)), error_code{});
+    }
 }
 
 // ---- an outcome that waits for the last frame of its delivery

@@ -5,6 +5,7 @@
 #include <boost/asio/bind_executor.hpp>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <array>
 #include <latch>
 
@@ -206,6 +207,23 @@ TEST_F(WholeTransaction, LeavesAReceiverOfAnotherSessionOpenWhenItsSessionEnds)
     get(ending);
     from.receive(10s).accept();
     from.receive(10s).accept();
+    EXPECT_FALSE(from.error());
+}
+
+TEST_F(WholeTransaction, CommitsBehindTheEncodedOutcomesOfAnotherSession)
+{
+    auto const from = prefetched("in", 6);
+    auto const returning = connection.begin().begin_transaction();
+    std::vector<client::delivery> held(6);
+    std::ranges::generate(held, [&] { return from.receive(); });
+    std::future<void> committing;
+    all_at_once(*container, [&] {  // Sessions take turns to write a frame.
+        for (auto const i : {0U, 2U, 4U})
+            held[i].answer(returning.state(encoded(delivery_state{released{}})));
+        committing = returning.async_commit(asio::use_future);
+    });
+    get(committing);
+    for (auto i = 0; i < 3; ++i) from.receive(10s).accept();
     EXPECT_FALSE(from.error());
 }
 

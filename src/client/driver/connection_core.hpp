@@ -12,6 +12,7 @@
 #include "client/driver/connection/server_role.hpp"
 #include "client/driver/connection/source_watchers.hpp"
 #include "client/driver/connection/traffic_watch.hpp"
+#include "client/driver/open_transactions.hpp"
 #include "client/driver/order/connection_order.hpp"
 #include "client/state/active_links.hpp"
 #include "client/state/close_sequence.hpp"
@@ -178,6 +179,8 @@ public:
     bool has_attached_link() const;
     trial_permit& trials() noexcept { return trials_; }
     connection_order& order() noexcept { return order_; }
+    /// Any thread.
+    open_transactions& transactions() noexcept { return transactions_; }
     /// Writes what the socket takes at once, so that the next frame cannot overtake it. A failed
     /// write ends or suspends everything before this returns.
     void write_queued();
@@ -311,6 +314,7 @@ private:
     ending ending_;
     trial_permit trials_;
     connection_order order_{*this, [this] { dial(); }};
+    open_transactions transactions_;
     std::optional<std::uint64_t> accepted_at_blame_;
     close_sequence close_;
     bool has_settled_ = false;

@@ -161,18 +161,20 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
     if (auto const refused = claim())
         return refused;
     outcome = kind;
-    transaction = std::move(in);
-    has_transaction.store(transaction != nullptr, std::memory_order_release);
-    set_outcome_state(std::move(encoded_state));
+    set_outcome_state(std::move(encoded_state), std::move(in));
     return queue_outcome();
 }
 
-void delivery_core::set_outcome_state(bytes encoded_state)
+void delivery_core::set_outcome_state(bytes encoded_state, std::shared_ptr<transaction_posts> in)
 {
     outcome_state = std::move(encoded_state);
     raw_value inner{outcome_state};
-    if (delivery_state state; is_transactional() && !decode(inner, state))
-        inner = std::get<transactional_state>(state).outcome;
+    if (delivery_state state; is_transactional() && !decode(inner, state)) {
+        auto const& part = std::get<transactional_state>(state);
+        inner = part.outcome;
+        transaction = in ? std::move(in) : link->core().transactions().find(part.txn_id);
+        has_transaction.store(transaction != nullptr, std::memory_order_release);
+    }
     stated.store(engine::kind_of(inner), std::memory_order_release);
 }
 

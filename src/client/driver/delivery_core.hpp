@@ -107,7 +107,8 @@ public:
         return stated == outcome_kind::none ? outcome : stated.load();
     }
     /// Takes an encoded state as its outcome. @pre the caller has claimed it
-    void set_outcome_state(bytes encoded_state);
+    /// @param in the transaction that the state names, if the caller knows it
+    void set_outcome_state(bytes encoded_state, std::shared_ptr<transaction_posts> in = nullptr);
     bool is_transactional() const noexcept
     {
         return !outcome_state.empty()

@@ -338,7 +338,7 @@ void link_core::give_up_close(call<> c, std::error_code why)
     auto const unsent =
         !is_stopping() && engine_link_ && engine_link_->state() == engine::link_state::attached;
     auto const text = unsent ? "the detach of the " + refers_to() + " still waited for "
-                                   + (abandoned() ? "unsettled deliveries" : what_holds_an_end)
+                                   + (abandoned() ? "unsettled deliveries or their commit" : what_holds_an_end)
                              : "no answer to the detach of the " + refers_to();
     auto const failed = make_failure(why, text + core().why_late(why));
     std::vector<call<>> calls;

@@ -151,8 +151,8 @@ bool receiver_end::resume_after_attach()
 // ---- calls, and deliveries in use
 
 /// A settlement in a transaction counts only with the commit, which some brokers cannot complete
-/// after the link has gone. stop() waits for it only while a handler runs, because otherwise its
-/// caller may be the committer.
+/// after the link has gone. stop() waits only for a commit that has been called, or while a
+/// handler runs, because otherwise its caller may be the committer.
 void receiver_end::close_if_done()
 {
     // Such a peer also hangs if a detach or an end arrives together with the attach.
@@ -164,6 +164,8 @@ void receiver_end::close_if_done()
     if (cannot_send_outcomes)
         return link_.close_abandoned();
     if (unsettled_.count() > unsettled_.transacted().deferred())
+        return;
+    if (std::ranges::any_of(transactions(), [](auto const& t) { return t->state().is_committing(); }))
         return;
     if (transactions().empty() || (was_stopped && !may_handler_commit()))
         link_.close_abandoned();

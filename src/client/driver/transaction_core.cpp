@@ -77,6 +77,8 @@ transaction_core::transaction_core(transaction_controller::waiting_begin call, c
 {
 }
 
+transaction_core::~transaction_core() { link_.core_->core().transactions().remove(id_, *posts_); }
+
 failure_ptr transaction_core::failure() const
 {
     std::lock_guard const lock{mutex_};
@@ -230,6 +232,8 @@ void transaction_core::report(failure_ptr const& why)
     lock.unlock();
     if (!beginning)
         return link_.core_->complete({std::move(discharging)}, why);
+    if (!why)
+        link_.core_->core().transactions().add(id_, posts_);
     link_.core_->complete(std::move(beginning), why ? why->code : std::error_code{}, why,
                           why ? transaction{} : transaction{make_user_pointer(shared_from_this())});
 }

@@ -17,6 +17,9 @@ class transaction_core : public std::enable_shared_from_this<transaction_core> {
 public:
     transaction_core(transaction_controller::waiting_begin call, control_link link,
                      transaction_ledger::key key, std::shared_ptr<transaction_posts> posts);
+    transaction_core(transaction_core const&) = delete;
+    transaction_core& operator=(transaction_core const&) = delete;
+    ~transaction_core();
     static transaction_core& of(transaction const& t) noexcept { return *t.core_; }
 
     bytes const& id() const noexcept { return id_; }

@@ -34,7 +34,6 @@ public:
     // ---- for those of any session; see connection_transactions
 
     virtual std::shared_ptr<transaction_posts> find_for(send_call const& call) = 0;
-    virtual std::shared_ptr<transaction_posts> find_open(bytes_view id) = 0;
     virtual void withdraw_commit(transaction_posts const& doomed) = 0;
     virtual void review_receivers(transaction_posts const& of) = 0;
 

@@ -56,6 +56,7 @@ public:
     /// From here on, a failure prevents the commit even if the application sees it.
     bool is_sealed() const noexcept { return call_ != call_stage::open; }
     bool is_requested() const noexcept { return call_ > call_stage::sealed; }
+    bool is_committing() const noexcept { return call_ == call_stage::committing; }
     bool is_over() const noexcept { return call_ >= call_stage::overdue; }
     bool is_overdue() const noexcept { return call_ == call_stage::overdue; }
     transaction_result result() const noexcept;

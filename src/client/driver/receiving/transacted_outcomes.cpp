@@ -53,33 +53,9 @@ end_progress end_progress_of(delivery_core const& d)
 
 bool transacted_outcomes::try_enlist(delivery_core const& d)
 {
-    if (!d.transaction)
-        return try_enlist_encoded(d);
     if (!admits(*d.transaction, d))
         return false;
     join(d.transaction);
-    return true;
-}
-
-/// A state that the application has encoded is never deferred, because settle() may wait for it.
-/// It keeps a dropped receiver, and so its link name, only if the detach would undo the accept.
-bool transacted_outcomes::try_enlist_encoded(delivery_core const& d)
-{
-    auto const in = link_.session()->transactions().find_open(transactional_state_of(d).txn_id);
-    if (!in || !is_transactional_accept(d))
-        return true;
-    if (!admits(*in, d))
-        return false;
-    auto const& peer = link_.core().profile();
-    auto const settles_second =
-        d.incoming->link().rcv_settle_mode() == receiver_settle_mode::second;
-    if ((peer.drops_transactional_outcomes_on_detach
-         || may_lose(peer, {.would_repeat = true, .settles_second = settles_second}))
-        && redelivers(link_, false))
-        join(in);
-    in->on_settlement(&*link_.session());
-    std::erase_if(accepted_in_, [](auto const& t) { return t->state().is_over(); });
-    note_accept(in);
     return true;
 }
 

@@ -18,7 +18,7 @@ public:
     explicit transacted_outcomes(receiver_core& link) noexcept : link_{link} {}
 
     /// Joins the transaction of `d`, or dooms it if the outcome cannot become part of it.
-    /// @pre its outcome is transactional
+    /// @pre it has a transaction
     /// @returns false if it is doomed. The outcome must not be written: it could follow the
     /// rollback.
     bool try_enlist(delivery_core const& d);
@@ -53,7 +53,6 @@ public:
     bool has_deferred_accept_in(transaction_posts const& which) const;
 
 private:
-    bool try_enlist_encoded(delivery_core const& d);
     bool admits(transaction_posts& transaction, delivery_core const& d);
     void join(std::shared_ptr<transaction_posts> const& transaction);
     void on_over(transaction_posts const* which);

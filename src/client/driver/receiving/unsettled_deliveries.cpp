@@ -78,6 +78,15 @@ failure_ptr overruled_in_advance(delivery_core const& d)
     return d.incoming ? overruled(d.encoded_outcome(), d.incoming->remote_state()) : nullptr;
 }
 
+failure_ptr why_uncommitted(discharge_state const& transaction)
+{
+    if (transaction.result() == transaction_result::committed)
+        return nullptr;
+    return make_failure(transaction.is_overdue() ? error::transaction_in_doubt
+                                                 : error::transaction_rolled_back,
+                        "the peer has not confirmed a commit of the outcome's transaction");
+}
+
 }  // namespace
 
 unsettled_deliveries::unsettled_deliveries(receiver_core& link, receiver_options const& options)
@@ -230,7 +239,7 @@ void unsettled_deliveries::leave(delivery_ref const& d)
         d->outcome == outcome_kind::released || d->outcome == outcome_kind::modified;
     if (!returned || incoming)  // One that is given back during an outage is replayed.
         link_.source().on_settled(d->position);
-    if (d->is_transactional() && !transacted_.try_enlist(*d))
+    if (d->transaction && !transacted_.try_enlist(*d))
         return leave(d);
     if (d->away)  // Its transaction will be over when the link is back.
         return d->is_transactional() ? forget(d) : apply(d, delivery_event::answered);
@@ -246,7 +255,13 @@ void unsettled_deliveries::leave(delivery_ref const& d)
 
 void unsettled_deliveries::write_or_defer(delivery_ref const& d)
 {
-    d->transaction ? transacted_.write_or_defer(d) : write_outcome(d, d->encoded_outcome());
+    if (!d->transaction)
+        return write_outcome(d, d->encoded_outcome());
+    transacted_.write_or_defer(d);
+    // A deferred outcome waits for the commit, which may wait for the return of settle().
+    if (d->awaited && d->incoming
+        && !engine::receiver::outlasts_settle(*d->incoming, d->encoded_outcome()))
+        complete_settle(d, overruled_in_advance(*d));
 }
 
 std::vector<delivery_ref> unsettled_deliveries::claim_unseen()
@@ -455,9 +470,12 @@ void unsettled_deliveries::forget_all()
 void unsettled_deliveries::forget_discharged()
 {
     ledger_.for_each([&](delivery_ref const& d) {
-        if (ledger_.status(d->key) == delivery_status::answered && d->transaction
-            && d->transaction->result() != transaction_result::undecided)
-            apply(d, delivery_event::settled);
+        if (ledger_.status(d->key) != delivery_status::answered || !d->transaction
+            || d->transaction->result() == transaction_result::undecided)
+            return;
+        if (d->awaited)
+            complete_settle(d, why_uncommitted(d->transaction->state()));
+        apply(d, delivery_event::settled);
     });
 }
 

@@ -37,16 +37,7 @@ std::shared_ptr<transaction_posts> connection_transactions::find_for(send_call c
     delivery_state state;
     if (!call.is_transactional() || decode(call.state(), state))
         return nullptr;
-    return find_open(std::get<transactional_state>(state).txn_id);
-}
-
-std::shared_ptr<transaction_posts> connection_transactions::find_open(bytes_view id) const
-{
-    for (auto const& session : on_.sessions())
-        if (auto posts = controller_of(*session).find(id);
-            posts && !posts->state().closed())  // After a discharge, the id may name another one.
-            return posts;
-    return nullptr;
+    return on_.transactions().find(std::get<transactional_state>(state).txn_id);
 }
 
 bool connection_transactions::claim_id(transaction_controller const& owner, bytes const& id) const

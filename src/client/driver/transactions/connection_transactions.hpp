@@ -14,8 +14,6 @@ public:
 
     /// The open transaction of a send, which may have only transaction::state(); or null.
     std::shared_ptr<transaction_posts> find_for(send_call const& call) const;
-    /// Null also for a transaction that the application has declared on a link of its own.
-    std::shared_ptr<transaction_posts> find_open(bytes_view id) const;
     /// The peer has given `id` to a new transaction, so an open one with that id is lost.
     /// @returns whether another session still awaits the answer to a rollback of that id
     bool claim_id(transaction_controller const& owner, bytes const& id) const;

@@ -70,10 +70,6 @@ private:
     {
         return all_.find_for(call);
     }
-    std::shared_ptr<transaction_posts> find_open(bytes_view id) override
-    {
-        return all_.find_open(id);
-    }
     void withdraw_commit(transaction_posts const& doomed) override { all_.withdraw_commit(doomed); }
     void review_receivers(transaction_posts const& of) override { all_.review_receivers(of); }
 
