@@ -105,9 +105,15 @@ private:
     {
         return static_cast<int>(std::ranges::count_if(all_, [&](arrivals::entry const& e) {
             auto freed = std::min(e.wire->answered, e.wire->aborted);
+            auto const* const by = e.use ? e.use->settlement : nullptr;
+            auto const is_transacted = by != nullptr && by->transaction;
             // The client may hold this outcome back, and the commit may need further messages.
-            if (auto const* const by = e.use ? e.use->settlement : nullptr; by && by->transaction)
+            if (is_transacted)
                 freed = std::min(freed, std::max(by->started, e.wire->whole));
+            // In mode second, a stall of the line delays the sender's settlement.
+            auto const is_unsettled = e.wire->awaits_sender && !is_transacted
+                                      && at < e.wire->settled
+                                      && r_.stalled_between(freed.time, at.time) > milliseconds{0};
             if (e.use && (e.wire->is_presettled || link_.plan->adapts))
                 freed = std::min(freed, e.use->read ? e.use->read->ended : e.use->got);
             // An aborted stream outlives a loss too, until the application takes it.
@@ -116,7 +122,7 @@ private:
             return e.wire->begun < at
                    && (is_unread_abort
                        || ((e.wire->on == &on || e.wire->is_presettled)
-                           && at.time < freed.time + r_.peer.slow / 10));
+                           && (is_unsettled || at.time < freed.time + r_.peer.slow / 10)));
         }));
     }
 

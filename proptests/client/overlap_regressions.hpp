@@ -1142,6 +1142,19 @@ task 0: own session, from a known queue, without an address, reads streams, sett
     receive
     settle in the transaction
 )steps", 4129891115},
+regression{"AnAcceptInModeSecondUsesThePrefetchWhileTheLineStalls", R"steps(
+task 0: own session for links, from a known queue, to its source, prefetch 2, settles second
+    open the receiver
+    drain
+    receive
+    settle
+    pause, 16
+    drain
+task 1: from a plain name, prefetch 6
+    open the receiver
+    send
+    (the line stalls)
+)steps", 50804351},
 };
 // clang-format on
 
