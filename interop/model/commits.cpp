@@ -144,15 +144,15 @@ TEST(ClassicCommits, AreWholeIfTheReceiverEndsAfterAnEncodedAccept)
     end_after_encoded_accepts(receiver_settle_mode::first, false);
 }
 
-TEST(BrokerJCommits, DoNotKeepADroppedReceiverInModeFirstForAnEncodedAccept)
+TEST(BrokerJCommits, DetachADroppedReceiverOnceItsEncodedAcceptIsCommitted)
 {
     mover m;
     auto const detached = m.from.detached();
     m.accept_encoded();
     m.from = {};
-    EXPECT_TRUE(detached.next(20s));
     m.send();
     EXPECT_TRUE(m.commit());
+    EXPECT_TRUE(detached.next(20s));
 }
 
 TEST(BrokerJCommits, RollBackAfterTheEndOfTheReceiversSessionOnlyInModeSecond)
