@@ -221,7 +221,7 @@ retry_queue::step consumer_workers::next_step(clock_time now)
     using action = retry_queue::action;
     while (true) {
         is_cut_off_ = drop_lost(now);
-        queue_.set_halted(is_paused_ || is_cut_off_);
+        queue_.set_halted(is_paused_ || is_cut_off_ || awaits_rollback());
         if (!undecided_.empty())
             review_transactions(now);
         auto const step = queue_.next(now);
@@ -677,7 +677,7 @@ void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
         return on_failure(lock, message, d, after_rollback, custody_of(d));
     std::ignore = d.try_accept();  // unless the handler has settled it
     if (done != handling::none)
-        watch_rollback(d);
+        watch_rollback(d, false);
     lock.lock();
     if (is_broken_) [[unlikely]]
         return;
@@ -713,17 +713,31 @@ void consumer_workers::watch_transaction(slot message, delivery const& d)
                        {source_.identify(d), queue_.history(message), message_label(d)});
 }
 
+/// Until the broker has answered the rollback, it can deliver any number of later messages. Their
+/// arrival would end the search for the one that comes back.
+bool consumer_workers::awaits_rollback() noexcept
+{
+    if (!failed_in_) [[likely]]
+        return false;
+    auto const state = failed_in_->state();
+    if (state.is_over())
+        failed_in_.reset();
+    return !state.is_over() && state.result() == transaction_result::failed;
+}
+
 /// A drain that reaches the broker before the rollback would not bring the message.
+/// @param is_awaited the worker may wait for the rollback, so its answer has to wake the worker
 /// @pre the lock is not held
-void consumer_workers::watch_rollback(delivery const& d)
+void consumer_workers::watch_rollback(delivery const& d, bool is_awaited)
 {
     auto const& transaction = delivery_core::of(d).transaction;
-    if (!transaction || !source_.peer().withholds_rolled_back)
+    auto const is_withheld = transaction && source_.peer().withholds_rolled_back;
+    if (!transaction || (!is_withheld && !is_awaited))
         return;
-    auto rolled_back = [this, watched = lease_] {
+    auto rolled_back = [this, is_withheld, watched = lease_] {
         if (auto const alive = watched.lock()) {
             guard lock{mutex_};
-            redelivery_is_withheld_ = true;
+            redelivery_is_withheld_ |= is_withheld;
             wake(lock, alive);
         }
     };
@@ -739,10 +753,13 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
 {
     auto const identity = source_.identify(d);
     auto label = message_label(d);
-    watch_rollback(d);
+    auto const is_awaited = where == custody::rolled_back && queue_.rules().keeps_order();
+    watch_rollback(d, is_awaited);
     lock.lock();
     if (is_broken_)
         return;
+    if (is_awaited)
+        failed_in_ = delivery_core::of(d).transaction;
     ++failed_tries_;
     messages_[message].label = std::move(label);
     messages_[message].is_reported_as_long = false;

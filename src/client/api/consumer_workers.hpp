@@ -83,7 +83,8 @@ private:
     void spawn_coroutine(guard& lock, lease const& alive, slot first);
     boost::asio::awaitable<void> run_coroutines(lease alive, slot first);
     void watch_transaction(slot message, delivery const& d);
-    void watch_rollback(delivery const& d);
+    bool awaits_rollback() noexcept;
+    void watch_rollback(delivery const& d, bool is_awaited);
     void send_back(guard& lock, slot message, return_cause cause);
     void reject(guard& lock, slot message, std::string const& cause);
     void log_rejection(delivery const& d, std::string const& cause);
@@ -109,6 +110,8 @@ private:
     mutable std::mutex mutex_;  // guards the members below
     retry_queue queue_;
     undecided_work undecided_;
+    /// The transaction of the latest failed try, if all messages keep their order.
+    std::shared_ptr<transaction_posts> failed_in_;
     std::vector<taken_message> messages_;  // by slot
     delivery received_;                    // comes before the messages of the inbox
     std::shared_ptr<step_canceller> timer_;
